@@ -62,7 +62,8 @@ struct AgedReplica {
             }
             last += count
             if stops { replica.close() }
-            moments.append(Moment(files: try Self.files(in: replicas.crashed().path), lastSlot: last))
+            let copy = try replicas.crashed()
+            moments.append(Moment(files: try withExtendedLifetime(copy) { try Self.files(in: copy.path) }, lastSlot: last))
             if stops { replica = try replicas.open(recorder) }
         }
         replica.close()

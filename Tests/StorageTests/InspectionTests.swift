@@ -61,7 +61,7 @@ import Testing
         try fill().close()
         for path in [replicas.ledgerPath, replicas.tablePath()] where !hasWAL { _ = try shell(path, ".tables") }
         let before = try contents(replicas)
-        #expect(before.contains(/(ledger|\d)\.sqlite-wal/) == hasWAL)
+        #expect(before.contains(/(ledger|\d)\.sqlite-wal(?!\.link)/) == hasWAL)
         try check(replicas)
         #expect(try contents(replicas) == before)
     }

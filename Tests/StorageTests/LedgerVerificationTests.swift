@@ -67,7 +67,10 @@ import Testing
         bytes[32 + 4120 + 2000] ^= 1
         try bytes.write(to: log)
         let found = crashed.ledgerFindings
-        #expect(found.first?.severity == .damaged)
+        #expect(found.first?.severity == .repairable)
         #expect(found.first?.message.contains("damaged at frame 2: synced commits stand behind it") == true)
+        let repaired = try crashed.open()
+        #expect(repaired.ledgerState.promise == ballot(5))
+        repaired.close()
     }
 }

@@ -1,4 +1,5 @@
 import DecreePaxos
+import DecreeSQLite
 import DecreeStorage
 import DecreeStorageFixtures
 import Foundation
@@ -38,6 +39,8 @@ import Testing
         let crashed: Replicas = try replicas.crashed()
         first.close()
         for path in [crashed.ledgerPath, crashed.tablePath()] { try FileManager.default.removeItem(atPath: path) }
+        #expect(#expect(throws: StorageError.self) { _ = try crashed.open() }?.description.contains("is missing or empty") == true)
+        try FileManager.default.removeItem(atPath: crashed.ledgerPath + "-end")
         let second: OpenReplica = try crashed.open(incarnation: 0xDEF)
         #expect(second.ledgerState.identity.incarnation == Incarnation(rawValue: 0xDEF) && second.ledgerState.entries.isEmpty)
         second.close()

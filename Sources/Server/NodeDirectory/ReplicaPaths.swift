@@ -50,6 +50,7 @@ package enum ReplicaPaths {
 
     private static func hasReplicaFiles(_ directory: String) throws -> Bool {
         let names = try FileLookup.names(in: directory)
+        if names.contains("ledger.sqlite-end") { return true }
         let files = names.filter { $0 == "ledger.sqlite" || $0.hasPrefix("table-") && $0.hasSuffix(".sqlite") }
         // The sqlite3 shell leaves an empty file wherever it is sent. A replica whose files were emptied still has its snapshots or a `-wal`.
         return files.contains { name in

@@ -38,12 +38,12 @@ package struct Replicas {
     package var linkPath: String { path + "/table.sqlite" }
     package func tablePath(_ generation: Int = 1) -> String { path + String(format: "/table-%06d.sqlite", generation) }
 
-    /// What `decree verify` says of the stopped replica: of its table, and of all else.
-    package var tableFindings: [VerificationFinding] {
-        StoppedReplicaVerification.findings(in: path).filter { $0.path.hasPrefix(path + "/table") }
-    }
+    /// What `decree verify` says of the stopped replica: of its ledger, and of all else.
     package var ledgerFindings: [VerificationFinding] {
-        StoppedReplicaVerification.findings(in: path).filter { !$0.path.hasPrefix(path + "/table") }
+        StoppedReplicaVerification.findings(in: path).filter { $0.path.hasPrefix(ledgerPath) }
+    }
+    package var tableFindings: [VerificationFinding] {
+        StoppedReplicaVerification.findings(in: path).filter { !$0.path.hasPrefix(ledgerPath) }
     }
 
     package static func owner(cluster: String = "demo", node: String = "dc1", id: UInt16 = 1, shard: String = "shard1") -> ReplicaOwner {

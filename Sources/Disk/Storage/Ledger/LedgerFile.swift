@@ -48,8 +48,6 @@ struct LedgerFile: ~Copyable {
         path: String, environment: StorageEnvironment, owner: ReplicaOwner, start: Start, startNumber: UInt32,
         nodeNames: [NodeID: String] = [:]
     ) throws(StorageError) {
-        // The mark of a former replica would be taken for this one's.
-        if case .new = start { try environment.fileSystem.delete(LedgerMark.path(ofLedger: path)) }
         try DatabaseTemplate.createIfMissing(.ledger, at: path, environment.fileSystem, vfs: environment.vfs)
         if case .new = start { environment.fileSystem.prepareWALIndex(of: path) }
         let connection = try Database.open(path, .ledger, vfs: environment.vfs)

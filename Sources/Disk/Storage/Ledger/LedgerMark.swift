@@ -19,12 +19,10 @@ struct LedgerMark: Hashable, Sendable {
     /// Whether the replica has committed nothing more during that boot.
     var isFinal: Bool = false
 
-    static func path(ofLedger path: String) -> String { path + "-end" }
-
     /// Nil if the file is missing or damaged.
     static func read(ofLedger ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> LedgerMark? {
-        guard try fileSystem.byteCount(of: path(ofLedger: ledgerPath)) != nil else { return nil }
-        let bytes = try fileSystem.readPastBadSectors(path(ofLedger: ledgerPath), at: 0, count: 8 * wordCount)
+        guard try fileSystem.byteCount(of: ReplicaDirectory.markPath(ofLedger: ledgerPath)) != nil else { return nil }
+        let bytes = try fileSystem.readPastBadSectors(ReplicaDirectory.markPath(ofLedger: ledgerPath), at: 0, count: 8 * wordCount)
         let words = (0..<wordCount).map { index in
             bytes.withUnsafeBytes { UInt64(littleEndian: $0.loadUnaligned(fromByteOffset: 8 * index, as: UInt64.self)) }
         }
@@ -74,7 +72,7 @@ final class LedgerMarkWriter: Sendable {
     private let state: Mutex<State>
 
     init(_ mark: LedgerMark, ofLedger path: String, _ fileSystem: any StorageFileSystem) {
-        state = Mutex(State(mark: mark, file: fileSystem.smallFile(LedgerMark.path(ofLedger: path))))
+        state = Mutex(State(mark: mark, file: fileSystem.smallFile(ReplicaDirectory.markPath(ofLedger: path))))
         update { _ in }
     }
 

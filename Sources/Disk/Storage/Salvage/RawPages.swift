@@ -21,7 +21,7 @@ struct RawPages: Sendable {
     init(path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         self.fileSystem = fileSystem
         file = try RawFile(path, fileSystem)
-        filePageCount = file.map { ($0.byteCount - 1) / Self.pageBytes + 1 } ?? 0
+        filePageCount = file.map { ($0.byteCount + Self.pageBytes - 1) / Self.pageBytes } ?? 0
         pageCount = filePageCount
     }
 

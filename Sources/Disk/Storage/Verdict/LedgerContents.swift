@@ -38,7 +38,7 @@ struct LedgerContents: Sendable {
         try scan(after: last, header, connection) { (slot, row) throws(StorageError) in
             switch row {
             case .leftoverOfCompactedSlot: break
-            case .damaged: throw .openRowDamaged(path, at: slot)
+            case .damaged(let misplaced): throw .openRowDamaged(path, at: max(slot, misplaced ?? slot))
             case .intact(let slotted):
                 guard mayHaveGaps || slot == last.next else {
                     throw .ledgerLost(path, "it has lost what it had synced: its log has slot \(slot), and lacks slot \(last.next)")

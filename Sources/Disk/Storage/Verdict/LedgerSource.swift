@@ -35,8 +35,8 @@ struct LedgerSource: Sendable {
 
     var usesWALLink: Bool { walPath != path + "-wal" }
 
-    /// The pages as SQLite would see them.
-    func pages() throws(StorageError) -> RawPages { try filePages.overlaid(with: wal, at: walPath) }
+    /// The pages as SQLite would see them. It ignores the write-ahead log of an empty file.
+    func pages() throws(StorageError) -> RawPages { filePages.pageCount == 0 ? filePages : try filePages.overlaid(with: wal, at: walPath) }
 
     /// The pages with the commits behind bad frames too. Nil if a bad frame may be of any page.
     func pagesPastBadFrames() throws(StorageError) -> RawPages? {
@@ -72,7 +72,7 @@ struct LedgerSource: Sendable {
             throw lost("its -wal is older than its file: with that -wal \(shortfall) without it")
         }
         guard let mark else { return try requireWAL(schemaVersion: found.schemaVersion) }
-        let markPath = LedgerMark.path(ofLedger: path)
+        let markPath = ReplicaDirectory.markPath(ofLedger: path)
         guard mark.incarnation == found.header.identity.replica.incarnation else {
             throw lost("it belongs to another incarnation of this replica than \(markPath)")
         }

@@ -75,7 +75,9 @@ struct StartJudge {
         try pages.withConnection(ledgerPath) { (connection) throws(StorageError) in
             try checkStructure(connection, isCutShort: pages.lacksPages)
             guard let contents = try LedgerContents(connection) else {
-                guard try TableFiles(directory, fileSystem).generationsOnDisk().isEmpty else { throw .lostLedger(ledgerPath) }
+                guard try TableFiles(directory, fileSystem).generationsOnDisk().isEmpty, source.mark == nil else {
+                    throw .lostLedger(ledgerPath)
+                }
                 return StartVerdict(ledger: ledger, source: source, pages: pages, contents: nil, table: .create)
             }
             if let owner { try contents.header.identity.owner.checkMatches(owner, path: ledgerPath) }

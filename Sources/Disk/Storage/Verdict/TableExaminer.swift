@@ -128,7 +128,6 @@ struct TableExaminer {
             try FileStructure.requireExpectedPageSize(connection)
             return state.appliedUpTo
         }
-        progress.begin(.sums)
         return ExaminedTable(appliedUpTo: slot, wal: wal, checksums: .checkedRows(doubt: reason))
     }
 }

@@ -21,8 +21,7 @@ package enum StoppedReplicaVerification {
                 try ledgerFindings(verdict, log) + [tableFinding(verdict.table, TableJudge(start: judge, ledger: contents), log)]
             }
         } catch {
-            // The refusal names its file, which lies in this directory.
-            return [VerificationFinding(.damaged, directory, error.description, cause: error)] + damagedRows(of: ledgerPath, besides: error)
+            return findings(ofRefusal: error, in: directory)
         }
     }
 
@@ -33,13 +32,17 @@ package enum StoppedReplicaVerification {
         return String(decoding: template.dropLast().map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
     }
 
-    /// A refusal names only the first damage.
-    private static func damagedRows(of path: String, besides refusal: StorageError) -> [VerificationFinding] {
-        guard refusal.isOfLedgerPages else { return [] }
+    /// A refusal names only the first damage, so this adds all damaged rows of the log.
+    private static func findings(ofRefusal error: StorageError, in directory: String) -> [VerificationFinding] {
+        let path = ReplicaDirectory.ledgerPath(directory)
+        let refusal = VerificationFinding(.damaged, error.description.hasPrefix(path) ? path : directory, error.description, cause: error)
+        guard error.isOfLedgerPages else { return [refusal] }
         let damage = try? LedgerSource(path: path, FileSystem()).pages().withConnection(path) { (log) throws(StorageError) in
             try StoredLog(path: path).damage(in: log)
         }
-        return damage.map { LedgerVerification.logRowFindings($0, of: path) } ?? []
+        guard let damage else { return [refusal] }
+        let isAmongRows = damage.damagedUndecidedSlots.contains { error == .openRowDamaged(path, at: $0.lowerBound) }
+        return (isAmongRows ? [] : [refusal]) + LedgerVerification.logRowFindings(damage, of: path)
     }
 
     private static func ledgerFindings(_ verdict: StartVerdict, _ log: borrowing Connection) throws(StorageError) -> [VerificationFinding] {

@@ -26,7 +26,8 @@ package struct StoredReplica: Sendable {
         let source = try LedgerSource(path: ledgerPath, FileSystem())
         guard let contents = try source.checkedContents() else { throw .lostLedger(ledgerPath) }
         guard !source.usesWALLink else {
-            throw .damaged(ledgerPath, "its -wal is missing or cut short; start the node, which puts it back from \(source.walPath)")
+            let advice = StorageError.rescueAdvice(forReplica: directory)
+            throw .damaged(ledgerPath, "its -wal is missing or cut short; start the node, which puts it back. Otherwise \(advice)")
         }
         let judge = StartJudge(
             directory: directory, owner: nil, environment: .onRealFileSystem(), scratchDirectory: directory, readsAllRows: false)

@@ -73,7 +73,9 @@ struct PageChecksumLoader {
         let written = hasChanged ? try WriteAheadLog(path: tablePath + "-wal", fileSystem).frames : log.frames
         let pageCount = Int(try connection.integer("PRAGMA page_count") ?? 0)
         let frames = Array(written.prefix(max(0, try connection.checkpoint(.passive).frames)))
-        var checksums = try computeFromFile(connection).stored
+        let progress = IntegrityCheckReporter(
+            ofTable: tablePath, byteCount: pageCount * Self.pageBytes, step: .sums, progressHandler: environment.onIntegrityCheckProgress)
+        var checksums = try progress.runCheck(connection) { () throws(StorageError) in try computeFromFile(connection).stored }
         checksums.apply(frames, pageCount: pageCount)
         return try saveChecksums(checksums, frames)
     }
