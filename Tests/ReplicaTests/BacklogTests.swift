@@ -95,9 +95,9 @@ import Testing
         #expect(sent.count { $0.sequence == 2 } > 1 && (sent.count { $0.sequence == 21 } > 1) == (byteCount == 1))
     }
 
-    @Test(arguments: [(1, false, 4), (400_000, false, 3), (5_000_000, false, 2), (9_000_000, true, 3)])
+    @Test(arguments: [(1, false, 5), (400_000, false, 3), (5_000_000, false, 2), (9_000_000, true, 3)])
     func aLargeWriteGetsTimeToCrossANarrowLink(byteCount: Int, losesStream: Bool, copies: Int) throws {
-        let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
+        let (clock, leader) = (try LoneShard(requestTimeout: .milliseconds(5000)), NodeID(rawValue: 2))
         var sent: [(session: SessionID, sequence: UInt64)] = []
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
             if case .propose(let session, let sequence, _, _) = message { sent.append((session, sequence)) }

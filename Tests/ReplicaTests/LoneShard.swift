@@ -70,7 +70,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// - Parameter awaiting: If not `.none`, the ledger is complete up to this slot, but the table is lost.
     init(
         nodes: Int = 1, awaiting: Slot = .none, limits: ShardLimits = ShardLimits(), supportedLevel: FeatureLevel = .newest,
-        reads: ReadMode = .lease, firstRange: KeyRange? = nil, elections: ElectionLimiter = ElectionLimiter(), isWitness: Bool = false
+        reads: ReadMode = .lease, firstRange: KeyRange? = nil, elections: ElectionLimiter = ElectionLimiter(), isWitness: Bool = false,
+        requestTimeout: TimeSpan? = nil
     ) throws {
         let incarnation = Incarnation(random: 11, isWitness: isWitness)
         let own = ReplicaIdentity(node: NodeID(rawValue: 1), incarnation: incarnation, boot: Boot(rawValue: 1))
@@ -87,6 +88,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         var group = DecreePaxos.Settings()
         group.supportedLevel = supportedLevel
         var cluster = ClusterSettings()
+        if let requestTimeout { cluster.requestTimeout = requestTimeout }
         cluster.reads = reads
         server = ShardServer(
             settings: ShardServer.Settings(
