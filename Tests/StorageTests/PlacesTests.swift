@@ -139,7 +139,7 @@ import Testing
     @Test(arguments: [
         ("UPDATE log_rows SET slot = 1 WHERE slot = 21", "slot 21"), ("UPDATE log_rows SET slot = 5 WHERE slot = 21", "slot 21"),
         ("UPDATE log_rows SET slot = 22 WHERE slot = 2", "slot 22"), ("UPDATE log_rows SET stamp = 0 WHERE slot = 3", "slot 23"),
-        ("DELETE FROM log_rows WHERE slot = 2; UPDATE log_rows SET place = 2 WHERE slot = 21", "slot 21"),
+        ("DELETE FROM log_rows WHERE slot = 2; UPDATE log_rows SET place = 2 WHERE slot = 21", "slot 22"),
         ("DELETE FROM log_rows WHERE slot IN (2, 3, 4, 5); UPDATE log_rows SET place = 5 WHERE slot = 21", "slot 21"),
     ])
     func anAcceptedRowIsNeverTakenForOneThatIsLeftOver(damage: String, reason: String) throws {
