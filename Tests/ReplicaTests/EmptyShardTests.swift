@@ -19,12 +19,19 @@ import Testing
         #expect(!shard.server.checkTableIsFreshEnough())
         #expect(shard.server.report.timeWaitingToLearnKeyRange != nil)
         #expect(shard.administer(.setMembers([NodeID(rawValue: 1), NodeID(rawValue: 2)])) == .notLeader(nil))
-        shard.server.clusterMapBecameKnown(isDirectoryClaimed: false)
-        shard.run()
-        #expect(replies.isEmpty, "its keys may be in the node's former directory")
         shard.server.clusterMapBecameKnown(isDirectoryClaimed: true)
         shard.run()
         #expect(replies.count == 2)
         #expect(replies.contains(.outcome(.integer(1))))
+    }
+
+    @Test func aGroupThatBeginsEmptyServesNothingInItsNodesSecondDirectory() throws {
+        let shard = try LoneShard(firstRange: try KeyRange(text: "*"))
+        var replies: [ServiceReply] = []
+        shard.server.clusterMapBecameKnown(isDirectoryClaimed: false)
+        shard.server.execute(.query(Query.request("GET absent")), isLocal: false) { replies.append($0) }
+        shard.run()
+        #expect(replies.isEmpty)
+        #expect(shard.server.report.timeWaitingToLearnKeyRange != nil)
     }
 }
