@@ -79,8 +79,12 @@ struct TableExaminer {
     private func misfitOfFile(_ history: ChecksumHistory, _ state: ChecksumHistory.RecoveredState) throws(StorageError) -> String? {
         if isFileAheadOfWAL { return "its -wal is older than its file" }
         let statePage = RecordScan.stateTableRootPage
-        guard history.mayBeInFile(checksum: Self.checksum(of: try filePages.read(statePage), statePage), page: statePage) else {
-            return "its file has another age than its sums"
+        if !history.mayBeInFile(checksum: Self.checksum(of: try filePages.read(statePage), statePage), page: statePage) {
+            // A power cut during a checkpoint may tear the page, which the `-wal` then still has.
+            let isTorn = try stateInFile == nil || !BTreePage(statePage, of: filePages).isWellFormed
+            guard isTorn, wal.committedFrames.contains(where: { $0.page == statePage }) else {
+                return "its file has another age than its sums"
+            }
         }
         let beyondFile = state.pageChecksums.indices.dropFirst(filePages.pageCount)
         return beyondFile.contains { state.pageChecksums[$0] != PageChecksum.unknown && !pages.contains($0 + 1) } ? "it is cut short" : nil
