@@ -71,7 +71,7 @@ import Testing
         try await eventually("the peer is missed") { try await node.status(of: id(2)).ways.isEmpty }
         try await node.on { transport in
             transport.clusterIdentity = 7
-            transport.useRemoved([id(3): "node3"], epoch: 5)
+            transport.useRemoved([id(3): "node3"], epoch: 5, haveFormerIdentity: false)
         }
         let namesake = FrameCodec(cluster: theirs, node: id(number))
         namesake.clusterIdentity = 8

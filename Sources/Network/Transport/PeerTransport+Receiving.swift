@@ -78,7 +78,7 @@ extension PeerTransport: StreamDelegate {
     func stream(_ stream: StreamHandler, received frame: inout Frame) throws(WireError) {
         counts.value.framesReceived += 1
         // A node of another cluster must not be told that it has been removed either.
-        try codec.checkSender(of: frame)
+        if removed[frame.sender] == nil || !removedNodesHaveFormerIdentity { try codec.checkSender(of: frame) }
         guard let link = link(from: frame.sender) else {
             if let epoch = removed[frame.sender] { send(.removed(epoch: epoch), to: frame.sender, on: stream) }
             throw .unknownSender(frame.sender)

@@ -74,6 +74,7 @@ package final class PeerTransport: NetworkPort {
 
     /// The nodes that the map has removed, each with the map's epoch.
     private(set) var removed: [NodeID: UInt64] = [:]
+    private(set) var removedNodesHaveFormerIdentity: Bool = false
 
     private var listeners: [any Channel] = []
     private var datagramSocket: (any Channel)?
@@ -128,8 +129,10 @@ package final class PeerTransport: NetworkPort {
         }
     }
 
-    /// Every hello names the map's epoch. The nodes that the map has removed are told when they connect.
-    package func useRemoved(_ nodes: [NodeID: String], epoch: UInt64) {
+    /// Every hello names the map's epoch. The nodes that the map has removed are told when they connect. `haveFormerIdentity` says
+    /// that a recovery has left them behind, and has given the cluster a new identity.
+    package func useRemoved(_ nodes: [NodeID: String], epoch: UInt64, haveFormerIdentity: Bool) {
+        removedNodesHaveFormerIdentity = haveFormerIdentity
         codec.mapEpoch = epoch
         for (id, name) in nodes { codec.add(id, named: name) }
         removed = nodes.mapValues { _ in epoch }

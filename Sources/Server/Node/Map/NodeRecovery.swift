@@ -16,7 +16,7 @@ package struct NodeRecovery {
     /// Begins the name of the directory that keeps the files from before a recovery.
     static let formerPrefix: String = "before-recovery."
     /// The lost nodes may have had later epochs, and would not believe an earlier one that says that they are removed.
-    private static let epochsSkipped: Int = 1000
+    static let epochsSkipped: Int = 1000
     private static let (unfinished, decided): (String, String) = ("recovery.part", ReplicaPaths.decidedRecovery)
 
     init(configurationPath: String, nodeName: String, directory: String) throws(ExitFailure) {

@@ -131,7 +131,7 @@ final class NodeRuntime {
 
     func show(_ map: StatusDocument.Map, removed: [NodeID: String]) {
         describer.map = map
-        ports?.peers.useRemoved(removed, epoch: UInt64(map.epoch))
+        ports?.peers.useRemoved(removed, epoch: UInt64(map.epoch), haveFormerIdentity: map.epoch > NodeRecovery.epochsSkipped)
     }
 
     var newestMapEpochOfPeers: Int { Int(clamping: shards.transport?.newestMapEpochOfPeers ?? 0) }
