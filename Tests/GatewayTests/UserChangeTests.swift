@@ -118,8 +118,11 @@ import Testing
     @Test func aUserOfACommandLeavesWithTheFilesOnceTheyHaveHadIt() throws {
         let (created, files) = (try changes("on >own", files: ""), try Users(text: "user app on >old"))
         #expect(try passwords(created, files: "") == "own")
-        let based = try #require(created.addingBases(from: files))
-        #expect(based.addingBases(from: files) == nil)
+        let half = try #require(created.addingBases(from: files, at: "a", of: ["a", "b"]))
+        #expect(half.addingBases(from: files, at: "a", of: ["a", "b"]) == nil)
+        #expect(try passwords(half, files: "") == "own", "the other node has yet to get the line")
+        let based = try #require(half.addingBases(from: files, at: "b", of: ["a", "b"]))
+        #expect(based.addingBases(from: files, at: "a", of: ["a", "b"]) == nil)
         #expect(try passwords(based, files: "user app on >old") == "own")
         #expect(try passwords(based, files: "") == "")
     }

@@ -11,6 +11,8 @@ package struct UserChanges: Codable, Hashable, Sendable {
     /// The line that the files had for a changed user at the time of the change, by user name. It tells their later edits from the
     /// change. Release 0.7.0 ignores this field, and drops it with its next change.
     private var bases: [String: String]?
+    /// For each changed user without a base, the nodes that have found it in their files.
+    private var filedAt: [String: [String]]?
 
     /// The limit on the total size of the changed users' ACL lines. It is small because every node polls all of them once a second.
     private static let totalLineBytesMax: Int = 512 << 10
@@ -39,12 +41,20 @@ package struct UserChanges: Codable, Hashable, Sendable {
     }
 
     /// These changes, with a base for each changed user that has come into the files since, or that release 0.7.0 has changed. Without
-    /// one, such a user would outlive its line in the files. Nil if none lacks it.
-    package func addingBases(from files: Users) -> UserChanges? {
-        let found = lines.filter { !$0.value.isEmpty && bases?[$0.key] == nil }.keys.compactMap { files[$0] }
-        guard !found.isEmpty, !files.hasNoConfiguredUsers else { return nil }
+    /// one, such a user would outlive its line in the files. It gets one once all `nodes` have the line, since it would otherwise vanish at
+    /// the others. Nil if `node` has nothing to add.
+    package func addingBases(from files: Users, at node: String, of nodes: [String]) -> UserChanges? {
+        guard !files.hasNoConfiguredUsers else { return nil }
         var next = self
-        for user in found { next.setBase(of: user.name, to: user) }
+        for user in lines.filter({ !$0.value.isEmpty && bases?[$0.key] == nil }).keys.compactMap({ files[$0] }) {
+            let finders = Set(filedAt?[user.name] ?? []).union([node])
+            if finders.isSuperset(of: nodes) {
+                next.setBase(of: user.name, to: user)
+            } else {
+                next.filedAt = (next.filedAt ?? [:]).merging([user.name: finders.sorted()]) { $1 }
+            }
+        }
+        guard next != self else { return nil }
         next.version += 1
         return next
     }
@@ -63,6 +73,7 @@ package struct UserChanges: Codable, Hashable, Sendable {
         var all = bases ?? [:]
         all[name] = user?.aclLine
         bases = all.isEmpty ? nil : all
+        filedAt?[name] = nil
     }
 
     /// Records the effect of `ACL SETUSER`, `ACL DELUSER` or `ACL LOAD`, and returns the reply for the client. `files` are the users of the
@@ -74,6 +85,7 @@ package struct UserChanges: Codable, Hashable, Sendable {
         case .reloadFromFiles:
             lines = [:]
             bases = nil
+            filedAt = nil
         case .delete(let names):
             guard !names.contains("default") else { throw RequestError("ERR The 'default' user cannot be removed") }
             let found = Set<String>(names.filter { users[$0] != nil })

@@ -86,7 +86,12 @@ enum Action {
     }
 
     /// Whether the request has to wait while the node does not know the cluster's users.
-    var needsClusterUsers: Bool { if case .changeSubscriptions = self { true } else { mayReadOrWriteData } }
+    var needsClusterUsers: Bool {
+        switch self {
+        case .changeSubscriptions, .administration(.makeSnapshot), .administration(.readSnapshot), .administration(.readLog): true
+        default: mayReadOrWriteData
+        }
+    }
 
     /// Whether the gateway answers the request itself, without asking a shard.
     var isAnsweredByGateway: Bool {

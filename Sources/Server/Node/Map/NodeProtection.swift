@@ -8,7 +8,7 @@ struct NodeProtection {
     static let lockOutReason: String =
         "this node's files let everybody in, but its cluster is protected: give it the users and the tls of the other nodes"
 
-    private let node: String
+    let node: String
     private let records: Protections
     private let log: Logger
     private(set) var isProtected: Bool = false

@@ -120,7 +120,8 @@ actor NodeUsers {
             guard case .success = await table.replace(row: MapTable.usersKey, nil, with: JSONText.of(changes)) else { return false }
         }
         // After a failure, the next read tries again.
-        if let stored, Self.decoded(stored) == changes, let next = changes.addingBases(from: files).map(JSONText.of),
+        if let stored, Self.decoded(stored) == changes,
+            let next = changes.addingBases(from: files, at: protection.node, of: passwordGuard.cluster.nodes.map(\.name)).map(JSONText.of),
             case .success(true) = await table.replace(row: MapTable.usersKey, stored, with: next)
         {
             await follow(next)
