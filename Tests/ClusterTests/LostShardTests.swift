@@ -29,6 +29,35 @@ extension ClusterTests {
             }
         }
 
+        @Test(.timeLimit(.minutes(4))) func aShardBeginsOnANodeWhoseDiskWasReplaced() async throws {
+            try await withCluster(try Cluster(shards: "  low: { keys: ..m }")) { cluster in
+                try cluster.startAll()
+                cluster.insist("SET", "a", "1")
+                try cluster.loseDisk(of: cluster.nodes[2])
+                try cluster.succeed("replace", "--endpoint", "\(cluster.nodes[0].client)", "--node", "dc3")
+                try cluster.apply(shards: "  low: { keys: ..m }\n  high: { keys: m.., nodes: [dc3] }")
+                cluster.insist("SET", "visits", "1")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(4))) func aVolumeThatIsLateAfterARestoreIsNoticed() async throws {
+            try await withCluster(try Cluster(shards: "  low: { keys: ..m }\n  high: { keys: m.., nodes: [dc3] }")) { cluster in
+                let backup = cluster.directory + "/backup"
+                try cluster.startAll()
+                cluster.insist("MSET", "a", "1", "visits", "1000")
+                try cluster.succeed("backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", backup)
+                cluster.kill(cluster.nodes)
+                for node in cluster.nodes { try FileManager.default.removeItem(atPath: cluster.data(of: node)) }
+                for node in cluster.nodes.dropLast() {
+                    try cluster.succeed("restore", "--from", backup, "--node", node.name, "--data", cluster.data(of: node))
+                }
+                for node in cluster.nodes { try cluster.start(node) }
+                cluster.expectFailure(naming: "high has begun empty")
+                let reply = try? RESPClient.ask(cluster.nodes[2].client, ["INCR", "visits"], seconds: 30)
+                cluster.expect(reply?.isRefusal == true, "INCR answers \(String(describing: reply))")
+            }
+        }
+
         @Test(.timeLimit(.minutes(4)), arguments: [false, true])
         func aShardWithoutTheKeysThatItHadGotFailsEveryCheck(isSourceRemoved: Bool) async throws {
             try await withCluster(try Cluster(shards: Self.whole)) { cluster in

@@ -58,6 +58,7 @@ package final class RunningNode: Sendable {
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
         storage.describe(cluster, to: log)
         for problem in SecretFiles.protectAll(in: directory, socket: node.socket) { log.warning("\(problem)") }
+        do { try DirectoryClaim.createID(in: directory, ifNewBy: storage.openedLedgers) } catch { log.warning("\(error)") }
         do throws(ExitFailure) {
             try protections.record(files: filedUsers)
             try protections.record(cluster.encryption)

@@ -1,49 +1,100 @@
 import DecreeClusterFile
 import DecreeNodeDirectory
 import DecreePaxos
+import DecreeReplica
 import DecreeSharding
+import DecreeStatus
 import DecreeStorage
 import Logging
+import NIOCore
 
-/// Tells a node's first directory from a later, empty one, such as a mount point whose volume is late (docs/internals/bootstrap.md, "A
-/// node's second directory").
+/// Tells a node's own directory from an empty one that stands in for it, such as a mount point whose volume is late
+/// (docs/internals/bootstrap.md, "A node's second directory").
 ///
-/// Each directory has a random ID, and the map records the first one of each node. Only in that directory may a shard begin without keys.
+/// Each directory has a random ID, and the map records one for each node. Only in that directory may a shard begin without keys.
 struct DirectoryClaim: Sendable {
     let directory: String
     let node: NodeDescription
+    /// The cluster as of the first map that the node has read.
+    let cluster: ClusterDescription
     let runtime: NodeRuntimeHandle
     let log: Logger
 
-    private static let retryDelay: Duration = .milliseconds(500)
+    private static let retryMilliseconds: ClosedRange<Int> = 20...1000
+    /// Stands for the directory that a node had before the cluster was upgraded or restored.
+    private static let unknownID: String = "unknown"
 
-    private var path: String { "\(directory)/\(ClusterDescription.mapName)/directory-id" }
+    /// Gives a directory its ID before its replicas run. So one with entries and without an ID was upgraded or restored.
+    static func createID(in directory: String, ifNewBy ledgers: [LedgerState]?) throws(ExitFailure) {
+        guard ledgers?.allSatisfy({ $0.chosenUpTo == .none }) == true else { return }
+        _ = try ownID(in: directory)
+    }
 
-    /// Returns once the map has answered, or the task is cancelled.
-    func claimIfUnclaimed() async {
+    /// Returns once the map has this directory, or the task is cancelled.
+    func claimWhenSafe() async {
+        var delay = Self.retryMilliseconds.lowerBound
         while true {
             do throws(ExitFailure) {
-                let own = try ownID()
-                guard try await MapTable(runtime).claimDirectory(own, of: node.id) == own else {
-                    return log.notice("the cluster knows this node with another directory: no shard begins empty in \(directory)")
-                }
-                return await runtime.mapIsKnown(isDirectoryClaimed: true)
+                if try await tryClaim() { return await runtime.mapIsKnown(isDirectoryClaimed: true) }
             } catch {
                 log.debug("\(error)")
-                do { try await Task.sleep(for: Self.retryDelay) } catch { return }
             }
+            do { try await Task.sleep(for: .milliseconds(delay)) } catch { return }
+            delay = min(delay + delay / 4, Self.retryMilliseconds.upperBound)
         }
     }
 
     /// The operator has given up the node's former directory.
     func replaceClaim() async throws(ExitFailure) {
-        try await MapTable(runtime).setDirectory(try ownID(), of: node.id)
+        try await MapTable(runtime).setDirectory(try Self.ownID(in: directory), of: node.id)
         log.warning("the former directory is given up: shards that only it had begin again without their keys")
         await runtime.mapIsKnown(isDirectoryClaimed: true)
     }
 
+    private func tryClaim() async throws(ExitFailure) -> Bool {
+        let table = MapTable(runtime)
+        let hasPast = !FileLookup.mayExist(Self.path(in: directory))
+        // The other nodes have had directories too, and may come back without them.
+        for other in cluster.nodes where hasPast && other.id != node.id { _ = try await table.claimDirectory(Self.unknownID, of: other.id) }
+        let own = try Self.ownID(in: directory)
+        let recorded = try await table.directory(of: node.id)
+        if recorded == own { return true }
+        guard let status = try? await runtime.report().get().status else { return false }
+        let waiting = shardsWithoutKeys(in: status)
+        if hasPast || waiting.isEmpty {
+            try await table.setDirectory(own, of: node.id)
+            return true
+        }
+        // A founding shard begins only with the cluster, and no node has lost a replica then.
+        guard recorded == nil, waiting.allSatisfy(\.isAdded) || !mayHaveLostReplica(status, waiting) else { return false }
+        return try await table.claimDirectory(own, of: node.id) == own
+    }
+
+    /// The node's shards that may yet begin empty. One that comes from a split waits for its keys instead.
+    private func shardsWithoutKeys(in status: StatusDocument) -> [ShardDescription] {
+        let begun = status.shards.filter { $0.hasReplica && !Self.isOutsideGroup($0) && $0.rangeWaitMilliseconds == nil }
+        let names = Set(begun.map(\.name))
+        return cluster.shards.filter { $0.source == nil && cluster.nodes(of: $0).contains(node.id) && !names.contains($0.name) }
+    }
+
+    private func mayHaveLostReplica(_ status: StatusDocument, _ waiting: [ShardDescription]) -> Bool {
+        // The map has a leader, so a replica of it that is still bootstrapping is about to learn whether it is a member.
+        if status.map?.replica.map(Self.isOutsideGroup) == true { return true }
+        if status.shards.contains(where: { $0.role == ShardReport.Role.notMember.rawValue }) { return true }
+        // A shard's only replica needs all nodes to run. A group that does not form then may have been restored without this directory.
+        guard waiting.contains(where: { cluster.nodes(of: $0).count == 1 }) else { return false }
+        return status.shards.contains(where: Self.isOutsideGroup)
+    }
+
+    private static func isOutsideGroup(_ replica: StatusDocument.Shard) -> Bool {
+        [ShardReport.Role.bootstrapping, .notMember].contains { $0.rawValue == replica.role }
+    }
+
+    private static func path(in directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/directory-id" }
+
     /// The ID is durable before the map has it.
-    private func ownID() throws(ExitFailure) -> String {
+    private static func ownID(in directory: String) throws(ExitFailure) -> String {
+        let path = path(in: directory)
         if !FileLookup.mayExist(path) { try OutputFile.write(hexadecimal(UInt64.random(in: .min ... .max)) + "\n", to: path) }
         do { return String(try FileText.read(path).prefix(16)) } catch { throw .inputOutput("\(error)") }
     }

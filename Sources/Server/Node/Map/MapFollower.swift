@@ -44,7 +44,10 @@ actor MapFollower {
     /// The cluster as of the node's start. Its settings apply until a restart.
     var started: ClusterDescription { parts.groups.cluster }
     var knowsMap: Bool { claiming != nil }
-    var claim: DirectoryClaim { DirectoryClaim(directory: configuration.directory, node: parts.node, runtime: runtime, log: parts.log) }
+    var claim: DirectoryClaim {
+        DirectoryClaim(
+            directory: configuration.directory, node: parts.node, cluster: configuration.cluster, runtime: runtime, log: parts.log)
+    }
     var epoch: Int { configuration.copy?.map.epoch ?? 0 }
 
     /// Returns once the requests have been finished. The event loops have to run until then.
@@ -101,7 +104,7 @@ actor MapFollower {
         if let lack = configuration.missingMove(of: map) { return lack }
         guard await runtime.newestMapEpochOfPeers() <= max(epoch, map.epoch) else { return nil }
         await runtime.mapIsKnown(isDirectoryClaimed: false)
-        claiming = Task { [claim] in await claim.claimIfUnclaimed() }
+        claiming = Task { [claim] in await claim.claimWhenSafe() }
         return nil
     }
 

@@ -41,11 +41,17 @@ struct MapTable: Sendable {
         runtime.facts.noteBackup(until: time)
     }
 
+    func directory(of node: NodeID) async throws(ExitFailure) -> String? {
+        try await values(of: [MapRows.directoryKey(of: node)], isLocal: false).values.first
+    }
+
     /// Records `id` as the node's directory, unless the map has one. Returns the recorded one.
     func claimDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) -> String {
         let key = MapRows.directoryKey(of: node)
-        if let recorded = try await values(of: [key], isLocal: false)[key] { return recorded }
-        guard case .success(true) = await replace(row: key, nil, with: id) else { throw .unavailable("the map has not taken the directory") }
+        if let recorded = try await directory(of: node) { return recorded }
+        guard case .success(true) = await replace(row: key, nil, with: id) else {
+            throw .unavailable("the map has not taken the directory")
+        }
         return id
     }
 

@@ -225,7 +225,11 @@ package struct ClusterChange {
                     return "\(shard.name) has no leader: it begins once all nodes answer"
                 }
                 let reply: Result<Reply, QueryError> = commands(status)(leader, ["LIBRARIES", shard.name], 15)
-                return (try? reply.get()) == .ok ? nil : "\(shard.name) lacks the function libraries (\(reply)): run this again"
+                let problem = "\(shard.name) lacks the function libraries"
+                switch reply {
+                case .success(let answer): return answer == .ok ? nil : "\(problem) (\(answer.text ?? "no answer")): run this again"
+                case .failure(let error): return "\(problem) (\(error)): run this again"
+                }
             }
         }
     }
