@@ -81,7 +81,7 @@ struct TableExaminer {
         let statePage = RecordScan.stateTableRootPage
         if !history.mayBeInFile(checksum: Self.checksum(of: try filePages.read(statePage), statePage), page: statePage) {
             // A power cut during a checkpoint may tear the page, which the `-wal` then still has.
-            let isTorn = try stateInFile == nil || !BTreePage(statePage, of: filePages).isWellFormed
+            let isTorn = try !BTreePage(statePage, of: filePages).isWellFormed || stateInFile == nil
             guard isTorn, wal.committedFrames.contains(where: { $0.page == statePage }) else {
                 return "its file has another age than its sums"
             }
