@@ -122,6 +122,8 @@ package struct StoredReplica: Sendable {
             let connection = try Database.connect(path, .readOnly, busyTimeout: Int32(Database.readBusyTimeoutMilliseconds), vfs: nil)
             try connection.prepare("VACUUM INTO ?1").run(with: folder + path.dropFirst(directory.count))
         }
+        // The copy has all commits. Without a `-wal` it would look like a ledger that has lost some.
+        try FileSystem().write([], to: ReplicaDirectory.ledgerPath(folder) + "-wal", at: 0)
     }
 
     /// The snapshot files in a replica's directory, ascending by slot.
