@@ -26,7 +26,7 @@ package enum SecretFiles {
         let own = names.filter { name in prefixes.contains(where: name.hasPrefix) || ReplicaPaths.isReplica("\(directory)/\(name)") }
         let hasPublicSocket = socket.map { $0.mode & 0o007 != 0 && $0.path.hasPrefix(URL(fileURLWithPath: directory).path + "/") } ?? false
         // The owner of a volume may be another user. Protected contents are enough then.
-        if !hasPublicSocket { _ = DataPermissions.restrict(directory) }
+        if hasPublicSocket { DataPermissions.letOthersPass(through: directory) } else { _ = DataPermissions.restrict(directory) }
         return DataPermissions.restrict(own, in: directory).map { [$0] } ?? []
     }
 

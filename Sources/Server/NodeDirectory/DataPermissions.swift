@@ -22,6 +22,12 @@ package enum DataPermissions {
         return "can't protect \(path): \(String(cString: strerror(errno))); other users may read values there, so run chmod -R o= on it"
     }
 
+    /// Lets other users reach a socket in the directory. They still can't list it.
+    package static func letOthersPass(through directory: String) {
+        var status = stat()
+        if stat(directory, &status) == 0 { chmod(directory, status.st_mode & 0o7777 | S_IXOTH) }
+    }
+
     private static func tree(at path: String, depth: Int) -> [String] {
         let names = depth > 0 ? (try? FileLookup.names(in: path)) ?? [] : []
         return [path] + names.flatMap { tree(at: "\(path)/\($0)", depth: depth - 1) }
