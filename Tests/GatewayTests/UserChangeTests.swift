@@ -118,13 +118,20 @@ import Testing
     @Test func aUserOfACommandLeavesWithTheFilesOnceTheyHaveHadIt() throws {
         let (created, files) = (try changes("on >own", files: ""), try Users(text: "user app on >old"))
         #expect(try passwords(created, files: "") == "own")
-        let half = try #require(created.addingBases(from: files, at: "a", of: ["a", "b"]))
-        #expect(half.addingBases(from: files, at: "a", of: ["a", "b"]) == nil)
+        let half = try #require(created.updatingBases(from: files, at: "a", of: ["a", "b"]))
+        #expect(half.updatingBases(from: files, at: "a", of: ["a", "b"]) == nil)
         #expect(try passwords(half, files: "") == "own", "the other node has yet to get the line")
-        let based = try #require(half.addingBases(from: files, at: "b", of: ["a", "b"]))
-        #expect(based.addingBases(from: files, at: "a", of: ["a", "b"]) == nil)
+        let based = try #require(half.updatingBases(from: files, at: "b", of: ["a", "b"]))
+        #expect(based.updatingBases(from: files, at: "a", of: ["a", "b"]) == nil)
         #expect(try passwords(based, files: "user app on >old") == "own")
         #expect(try passwords(based, files: "") == "")
+    }
+
+    @Test func aPasswordOfACommandLeavesWithTheFilesOnceTheyHaveHadIt() throws {
+        let added = try changes(">own", files: "user app on >old")
+        let based = try #require(added.updatingBases(from: Users(text: "user app on >own"), at: "a", of: ["a"]))
+        #expect(try passwords(based, files: "user app on >own") == "own")
+        #expect(try passwords(based, files: "user app on >old") == "old")
     }
 
     @Test func deletingAUserThatHasLeftTheFilesDropsItsPasswords() throws {

@@ -18,8 +18,12 @@ import Testing
 
     @Test func removedNodesDoNotCount() { #expect(!open.adding("gone", of: all + ["gone"]).adding("a", of: all).isInForce) }
 
+    @Test func oneNodeThatGoesBackToAnOpenFileEndsNoProtection() {
+        #expect(all.reduce(open) { $0.adding($1, of: all) }.releasing("a", of: all).isInForce)
+    }
+
     @Test func theRemainingNodesDoNotUndoARelease() {
-        let released = all.reduce(open) { $0.adding($1, of: all) }.releasing("a")
+        let released = all.reduce(open) { $0.adding($1, of: all) }.releasing("a", of: all).releasing("c", of: all)
         #expect(!released.adding("b", of: all).isInForce)
         #expect(released.adding("a", of: all).isInForce)
     }

@@ -63,7 +63,7 @@ package final class RunningNode: Sendable {
             try protections.record(files: filedUsers)
             try protections.record(cluster.encryption)
         } catch { log.error("\(Protections.unrecordedText): \(error)") }
-        var protection = NodeProtection(node: node.name, records: protections, log: log)
+        var protection = NodeProtection(node: node.name, isAlone: cluster.nodes.count == 1, records: protections, log: log)
         protection.use(isProtected: !filedUsers.isOpen || cluster.needsClientCertificates)
         let awaitsProtection = !protection.isProtected && !users.needsLogin && cluster.nodes.count > 1
         let usualMax = GatewayLimits().clientsMax

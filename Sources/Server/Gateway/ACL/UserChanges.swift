@@ -1,3 +1,4 @@
+import DecreeHashing
 package import DecreeRESP
 package import DecreeRouting
 
@@ -11,8 +12,8 @@ package struct UserChanges: Codable, Hashable, Sendable {
     /// The line that the files had for a changed user at the time of the change, by user name. It tells their later edits from the
     /// change. Release 0.7.0 ignores this field, and drops it with its next change.
     private var bases: [String: String]?
-    /// For each changed user without a base, the nodes that have found it in their files.
-    private var filedAt: [String: [String]]?
+    /// By user and node, the checksum of a line in that node's files that is not the user's base.
+    private var filedLines: [String: [String: String]]?
 
     /// The limit on the total size of the changed users' ACL lines. It is small because every node polls all of them once a second.
     private static let totalLineBytesMax: Int = 512 << 10
@@ -40,19 +41,20 @@ package struct UserChanges: Codable, Hashable, Sendable {
         return !changed.hasPasswords(of: filed)
     }
 
-    /// These changes, with a base for each changed user that has come into the files since, or that release 0.7.0 has changed. Without
-    /// one, such a user would outlive its line in the files. It gets one once all `nodes` have the line, since it would otherwise vanish at
-    /// the others. Nil if `node` has nothing to add.
-    package func addingBases(from files: Users, at node: String, of nodes: [String]) -> UserChanges? {
+    /// These changes, once `node` has reported the lines of its files. A line becomes a changed user's base when all `nodes` have it. The
+    /// user would otherwise outlive that line, and so would its passwords. Nil if there is nothing new to report.
+    package func updatingBases(from files: Users, at node: String, of nodes: [String]) -> UserChanges? {
         guard !files.hasNoConfiguredUsers else { return nil }
         var next = self
-        for user in lines.filter({ !$0.value.isEmpty && bases?[$0.key] == nil }).keys.compactMap({ files[$0] }) {
-            let finders = Set(filedAt?[user.name] ?? []).union([node])
-            if finders.isSuperset(of: nodes) {
-                next.setBase(of: user.name, to: user)
-            } else {
-                next.filedAt = (next.filedAt ?? [:]).merging([user.name: finders.sorted()]) { $1 }
+        for name in lines.filter({ !$0.value.isEmpty }).keys {
+            var reports = filedLines?[name] ?? [:]
+            reports[node] = files[name].flatMap { $0.aclLine == bases?[name] ? nil : String(Checksum.of(Array($0.aclLine.utf8))) }
+            guard let own = reports[node], nodes.allSatisfy({ reports[$0] == own }), let merged = definition(of: name, files) else {
+                next.setReports(of: name, to: reports)
+                continue
             }
+            next.lines[name] = User(merged).aclLine
+            next.setBase(of: name, to: files[name])
         }
         guard next != self else { return nil }
         next.version += 1
@@ -73,7 +75,13 @@ package struct UserChanges: Codable, Hashable, Sendable {
         var all = bases ?? [:]
         all[name] = user?.aclLine
         bases = all.isEmpty ? nil : all
-        filedAt?[name] = nil
+        setReports(of: name, to: [:])
+    }
+
+    private mutating func setReports(of name: String, to reports: [String: String]) {
+        var all = filedLines ?? [:]
+        all[name] = reports.isEmpty ? nil : reports
+        filedLines = all.isEmpty ? nil : all
     }
 
     /// Records the effect of `ACL SETUSER`, `ACL DELUSER` or `ACL LOAD`, and returns the reply for the client. `files` are the users of the
@@ -85,7 +93,7 @@ package struct UserChanges: Codable, Hashable, Sendable {
         case .reloadFromFiles:
             lines = [:]
             bases = nil
-            filedAt = nil
+            filedLines = nil
         case .delete(let names):
             guard !names.contains("default") else { throw RequestError("ERR The 'default' user cannot be removed") }
             let found = Set<String>(names.filter { users[$0] != nil })

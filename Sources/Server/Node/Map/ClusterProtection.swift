@@ -15,15 +15,18 @@ package struct ClusterProtection: Codable, Hashable, Sendable {
         guard !nodes.contains(node) else { return self }
         var next = self
         next.nodes = (nodes + [node]).sorted()
-        next.isInForce = isInForce || 2 * all.count(where: next.nodes.contains) > all.count
+        next.isInForce = isInForce || next.hasMajority(of: all)
         return next
     }
 
-    /// The record once the operator has opened `node` on purpose. The nodes that are still protected do not put it into force again.
-    package func releasing(_ node: String) -> ClusterProtection {
+    /// The record once `node` is no longer protected. Its file may be an outdated one, so the protection holds while a majority of `all`
+    /// has it. The nodes that are still protected afterwards do not put it into force again.
+    package func releasing(_ node: String, of all: [String]) -> ClusterProtection {
         var next = self
         next.nodes.removeAll { $0 == node }
-        next.isInForce = false
+        next.isInForce = isInForce && next.hasMajority(of: all)
         return next
     }
+
+    private func hasMajority(of all: [String]) -> Bool { 2 * all.count(where: nodes.contains) > all.count }
 }

@@ -12,13 +12,15 @@ struct NodeProtection {
     private let records: Protections
     private let log: Logger
     private(set) var isProtected: Bool = false
-    /// The node has been protected, and has not told the map otherwise. So if it is open now, the operator has opened it: a new
-    /// directory or a node that was left out has no such past.
+    /// A node without peers decides by itself, and need not wait for the map.
+    var isAlone: Bool
+    /// The node has been protected, and has not told the map otherwise.
     private var wasProtected: Bool
     /// As last read from the map.
     private var isInForce: Bool
 
-    init(node: String, records: Protections, log: Logger) {
+    init(node: String, isAlone: Bool, records: Protections, log: Logger) {
+        self.isAlone = isAlone
         self.node = node
         self.records = records
         self.log = log
@@ -27,7 +29,7 @@ struct NodeProtection {
     }
 
     /// Whether the node has to refuse all clients. `users` have the changes of `ACL SETUSER`, which may give them a password.
-    func locksOut(_ users: Users) -> Bool { isInForce && !wasProtected && !users.needsLogin }
+    func locksOut(_ users: Users) -> Bool { isInForce && !isProtected && !(isAlone && wasProtected) && !users.needsLogin }
 
     /// The users that the gateway gets in place of `users`.
     func admitted(_ users: Users) -> Users { locksOut(users) ? .lockedOut(because: Self.lockOutReason) : users }
@@ -46,7 +48,7 @@ struct NodeProtection {
 
     /// The record with this node's state. `all` are the names of the cluster's nodes.
     func updating(_ found: ClusterProtection, of all: [String]) -> ClusterProtection {
-        isProtected ? found.adding(node, of: all) : wasProtected ? found.releasing(node) : found
+        isProtected ? found.adding(node, of: all) : wasProtected ? found.releasing(node, of: all) : found
     }
 
     /// Whether `follow` would change nothing.

@@ -121,7 +121,8 @@ actor NodeUsers {
         }
         // After a failure, the next read tries again.
         if let stored, Self.decoded(stored) == changes,
-            let next = changes.addingBases(from: files, at: protection.node, of: passwordGuard.cluster.nodes.map(\.name)).map(JSONText.of),
+            let next = changes.updatingBases(from: files, at: protection.node, of: passwordGuard.cluster.nodes.map(\.name)).map(
+                JSONText.of),
             case .success(true) = await table.replace(row: MapTable.usersKey, stored, with: next)
         {
             await follow(next)
@@ -163,7 +164,10 @@ actor NodeUsers {
         if isLockedOut { throw .configuration(NodeProtection.lockOutReason) }
     }
 
-    func use(_ cluster: ClusterDescription) { passwordGuard.cluster = cluster }
+    func use(_ cluster: ClusterDescription) {
+        passwordGuard.cluster = cluster
+        protection.isAlone = cluster.nodes.count == 1
+    }
 
     /// Throws if the node's users must not serve at the addresses of `cluster`.
     func check(_ cluster: ClusterDescription) throws(ExitFailure) {
