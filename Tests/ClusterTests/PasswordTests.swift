@@ -115,8 +115,10 @@ extension ClusterTests {
             }
             try FileManager.default.removeItem(atPath: cluster.data(of: first) + "/cluster.map/had-users")
             try cluster.start(first)
-            cluster.insist("PING")
+            // The first node may refuse all clients until it can read the map, for which it needs the second.
+            cluster.expect(Deadline(30).wait { (try? RESPClient.ask(first.client, ["PING"])) != nil }, cluster.lastLines(first))
             try cluster.start(second, with: join)
+            cluster.expect(Deadline(30).wait { (try? RESPClient.ask(first.client, ["PING"]))?.text == "PONG" }, cluster.lastLines(first))
             _ = cluster.insist(password: "sesame", "GET", "k", at: 1)
             cluster.expect(try RESPClient.ask(second.client, ["GET", "k"]).errorCode == "NOAUTH", "the joining node is open")
         }

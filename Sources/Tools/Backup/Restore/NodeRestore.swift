@@ -125,7 +125,7 @@ package struct NodeRestore {
                 "the backup does not know the users of ACL SETUSER: if there were any, put them into the cluster file before a node starts")
         }
         guard knowsAccess, cluster.users == nil, users?.names.contains("default") != true else { return }
-        report("the node will be OPEN: the default user has no password")
+        report("the node will be OPEN: the default user has no password. Beyond loopback it starts only once its cluster file has users")
     }
 
     /// `decree serve` looks for it there.

@@ -26,7 +26,9 @@ package struct JoinedCluster {
         do throws(QueryError) {
             (text, epoch) = try fetch()
         } catch {
-            guard !error.isAnswer, FileLookup.mayExist(path) else {
+            // Only a node that refuses all clients answers a password with NOAUTH. It may need this node to learn that it can open.
+            let refusesEverybody = error.code == .noauth && access.password != nil
+            guard !error.isAnswer || refusesEverybody, FileLookup.mayExist(path) else {
                 throw .unavailable("--join \(access.endpoint): \(error)")
             }
             return output("\(access.endpoint) does not answer: going on with \(path)")
