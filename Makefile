@@ -82,7 +82,7 @@ test-sqlite: test-program ## run the tests of the files on other versions of SQL
 	@for folder in $(SQLITES); do \
 		[ -e "$$folder/libsqlite3.so.0" ] || { echo "error: $$folder has no libsqlite3.so.0" >&2; exit 1; }; \
 		echo "on $$(realpath "$$folder/libsqlite3.so.0"):"; \
-		LD_LIBRARY_PATH="$$(realpath "$$folder")" $(TEST) -- '$(SQLITE_TESTS)' || exit 1; \
+		PATH="$(CURDIR)/scripts/system-shell:$$PATH" LD_LIBRARY_PATH="$$(realpath "$$folder")" $(TEST) -- '$(SQLITE_TESTS)' || exit 1; \
 	done
 
 test-upgrade: test-program ## upgrade a real cluster from the last release, node by node, under load
