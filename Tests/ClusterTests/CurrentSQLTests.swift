@@ -38,8 +38,9 @@ extension Cluster {
 
     /// Leaves the ledger as a crash before that entry would have.
     fileprivate func cutLog(of shard: String, at operation: String) throws {
+        let ledger = "\(data(of: nodes[0]))/\(shard)/ledger.sqlite"
         func run(_ query: String) throws -> String {
-            let run = try Program.run(["sqlite3", "\(data(of: nodes[0]))/\(shard)/ledger.sqlite"] + withoutTriggers + [query])
+            let run = try Program.run(["sqlite3", ledger] + withoutTriggers + [query])
             expect(run.ending == .exited(0), "\(run)")
             return run.output
         }
@@ -51,6 +52,9 @@ extension Cluster {
             """
         ).split { "|\n".contains($0) }.map { UInt64(bitPattern: Int64($0) ?? 0) }
         _ = try run("UPDATE acceptor SET checksum = \(Int64(bitPattern: columns.dropFirst().reduce(columns.first ?? 0, Checksum.combine)))")
+        // The mark and the link would reveal the later entries, and a crash leaves a -wal.
+        for suffix in ["-end", "-wal.link"] { try? FileManager.default.removeItem(atPath: ledger + suffix) }
+        try Data().write(to: URL(fileURLWithPath: ledger + "-wal"))
     }
 }
 

@@ -6,7 +6,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// A lock on the large table holds up its migration, and so keeps its replica closed.
+    /// A lock on the large table holds up the end of its check, and so keeps its replica closed.
     @Test(.timeLimit(.minutes(3))) func otherShardsServeWhileALargeTableIsChecked() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
             let node = cluster.nodes[0]
@@ -23,7 +23,7 @@ extension ClusterTests {
                 try cluster.start(node)
                 cluster.expect(cluster.insist("GET", "z").text == "2", "the other shard does not serve")
                 let isShown = Deadline(30).wait {
-                    (try? Program.run([DecreeExecutable.path, "status", "--endpoint", "\(node.client)"]))?.output.contains("step 4 of 4")
+                    (try? Program.run([DecreeExecutable.path, "status", "--endpoint", "\(node.client)"]))?.output.contains(" of 4 (")
                         == true
                 }
                 cluster.expect(isShown, "the status does not show the check")
