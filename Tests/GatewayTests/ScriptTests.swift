@@ -105,7 +105,7 @@ struct ScriptShard {
             ]
             let limit = ScriptTimeLimit(initial: timeLimit, growthMax: .milliseconds(350))
             let view = ScriptTableView(RowsInMemory(table), StateMachine(), at: 1_000, level: level, timeLimit: limit)
-            engine.port(for: [shard.keys], on: eventLoop).run(procedure, on: view) { promise.succeed($0) }
+            engine.port(for: [shard.keys], on: eventLoop).run(procedure, on: view, killCalls: 0) { promise.succeed($0) }
         }
         return try #require(try promise.futureResult.wait())
     }
@@ -123,6 +123,12 @@ struct ScriptShard {
 }
 
 @Suite struct ScriptTests {
+    @Test func aKillEndsARunThatHadNotReachedItsThread() throws {
+        let runner = try ScriptShard()
+        runner.engine.kill()
+        #expect(try runner.evaluate("while true do end").reply.contains("killed"))
+    }
+
     /// Each call takes a tenth of a millisecond.
     @Test(arguments: [
         ("'job' .. i", 2000, ":1"), ("'job'", 2000, "-ERR the script has run for 50 ms, its limit by request-timeout: nothing"),

@@ -41,7 +41,7 @@ import Testing
 
         func setKeyChangeReporting(_ isWanted: Bool) {}
         func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {}
-        func run(_ command: Command, rows: any ProcedureRows, completion: @escaping (CrossShardResult?) -> Void) {
+        func run(_ command: Command, rows: any ProcedureRows, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void) {
             scriptRows.append(rows)
         }
         func statusJSON(completion: @escaping (String) -> Void) {}

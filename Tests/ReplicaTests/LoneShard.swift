@@ -187,8 +187,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
 
     func scriptText(of source: Procedure.Source) -> Bytes? { source.text ?? scripts[source.hash] }
 
-    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void) {
-        if let procedurePort { return procedurePort.run(procedure, on: view, completion: completion) }
+    func run(_ procedure: Procedure, on view: ScriptTableView, killCalls: Int, completion: @escaping (ProcedureResult?) -> Void) {
+        if let procedurePort { return procedurePort.run(procedure, on: view, killCalls: killCalls, completion: completion) }
         let key = procedure.keys[0]
         let row = try? view.row(of: key)
         func finish(_ number: String) {

@@ -46,7 +46,7 @@ private final class Leader: ProcedurePort {
 
     func scriptText(of source: Procedure.Source) -> Bytes? { source.text }
 
-    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void) {
+    func run(_ procedure: Procedure, on view: ScriptTableView, killCalls: Int, completion: @escaping (ProcedureResult?) -> Void) {
         current = Run(name: String(decoding: procedure.requests[0].all[0], as: UTF8.self), view: view, completion: completion)
     }
 

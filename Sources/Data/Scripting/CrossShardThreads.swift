@@ -22,9 +22,9 @@ final class CrossShardThreads: CrossShardPort {
     var runHistory: ScriptHistory { engine.history }
     var scriptKillCallCount: Int { engine.killCount.load(ordering: .relaxed) }
 
-    func run(_ command: Command, rows: any ProcedureRows, completion: @escaping (CrossShardResult?) -> Void) {
+    func run(_ command: Command, rows: any ProcedureRows, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void) {
         waiting.append { [self] thread in
-            engine.run(command, rows, on: eventLoop, thread).assumeIsolated().whenSuccess {
+            engine.run(command, rows, killCalls: killCalls, on: eventLoop, thread).assumeIsolated().whenSuccess {
                 [self] result in
                 idle.append(thread)
                 startNext()

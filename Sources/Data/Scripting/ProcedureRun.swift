@@ -47,6 +47,7 @@ final class ProcedureRun {
     private var scanPace = ScanPace()
     /// The procedure's own time when its rows were first guessed.
     private var guessesSince: TimeAmount?
+    /// The caller has read this count, so that a `SCRIPT KILL` also ends a run that still waits for its thread.
     private let killCount: Int
     /// Why the procedure has ended before it was through.
     private var stopReason: String?
@@ -68,7 +69,10 @@ final class ProcedureRun {
     /// A key that is wrongly taken for absent may keep a script in a loop.
     private static let dryRunTimeMax: TimeAmount = .milliseconds(250)
 
-    init(_ procedure: Procedure, at time: UInt64, keys: [KeyRange]?, rows: RowSource, engine: ScriptEngine, machine: ScriptMachine) {
+    init(
+        _ procedure: Procedure, at time: UInt64, keys: [KeyRange]?, rows: RowSource, killCalls: Int, engine: ScriptEngine,
+        machine: ScriptMachine
+    ) {
         self.procedure = procedure
         self.keys = keys
         source = rows
@@ -77,7 +81,7 @@ final class ProcedureRun {
         found = FoundRows(at: time, source: rows)
         self.rows = StagedRows(over: found)
         startedAt = engine.thread.now
-        killCount = engine.killCount.load(ordering: .relaxed)
+        killCount = killCalls
     }
 
     /// Nil if the rows could not be read.

@@ -78,11 +78,12 @@ package final class ScriptEngine: Sendable {
         return shared.machine.withLock { body($0) }
     }
 
-    fileprivate func run(_ procedure: Procedure, at time: UInt64, _ keys: [KeyRange], _ rows: RowSource) -> ProcedureResult? {
-        withMachine { ProcedureRun(procedure, at: time, keys: keys, rows: rows, engine: self, machine: $0).result() }
+    fileprivate func run(_ procedure: Procedure, at time: UInt64, _ keys: [KeyRange], _ rows: RowSource, killCalls: Int) -> ProcedureResult?
+    {
+        withMachine { ProcedureRun(procedure, at: time, keys: keys, rows: rows, killCalls: killCalls, engine: self, machine: $0).result() }
     }
 
-    func run(_ command: Command, _ rows: any ProcedureRows, on eventLoop: any EventLoop, _ thread: any ScriptThread)
+    func run(_ command: Command, _ rows: any ProcedureRows, killCalls: Int, on eventLoop: any EventLoop, _ thread: any ScriptThread)
         -> EventLoopFuture<CrossShardResult?>
     {
         thread.submit(over: rows, of: eventLoop) { [self] source in
@@ -93,7 +94,8 @@ package final class ScriptEngine: Sendable {
             running.add(1, ordering: .relaxed)
             defer { running.subtract(1, ordering: .relaxed) }
             return withMachine {
-                ProcedureRun(procedure, at: 0, keys: nil, rows: .fetched(source), engine: self, machine: $0).crossShardResult()
+                ProcedureRun(procedure, at: 0, keys: nil, rows: .fetched(source), killCalls: killCalls, engine: self, machine: $0)
+                    .crossShardResult()
             }
         }
     }
@@ -143,10 +145,10 @@ private final class ShardScripts: ProcedurePort, BudgetedProcedurePort {
     }
 
     func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult? {
-        engine.run(procedure, at: rows.expiryClockMilliseconds, keys.withLock { $0 }, .budgeted(rows))
+        engine.run(procedure, at: rows.expiryClockMilliseconds, keys.withLock { $0 }, .budgeted(rows), killCalls: scriptKillCallCount)
     }
 
-    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void) {
+    func run(_ procedure: Procedure, on view: ScriptTableView, killCalls: Int, completion: @escaping (ProcedureResult?) -> Void) {
         engine.running.add(1, ordering: .relaxed)
         let result = thread.submit(for: eventLoop) { [engine, keys = keys.withLock { $0 }] in
             defer {
@@ -154,7 +156,7 @@ private final class ShardScripts: ProcedurePort, BudgetedProcedurePort {
                 view.close()
                 engine.running.subtract(1, ordering: .relaxed)
             }
-            return engine.run(procedure, at: view.time, keys, .view(view))
+            return engine.run(procedure, at: view.time, keys, .view(view), killCalls: killCalls)
         }
         result.assumeIsolated().whenSuccess(completion)
     }

@@ -91,7 +91,7 @@ final class NoSnapshots: SnapshotPort {
 final class QuickScripts: ProcedurePort {
     var tableThreadEngine: (any BudgetedProcedurePort)? { Scripts() }
     func scriptText(of source: Procedure.Source) -> Bytes? { source.text }
-    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void) {}
+    func run(_ procedure: Procedure, on view: ScriptTableView, killCalls: Int, completion: @escaping (ProcedureResult?) -> Void) {}
 }
 
 extension SimulatedLedger {

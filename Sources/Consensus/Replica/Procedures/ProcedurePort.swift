@@ -27,8 +27,9 @@ package protocol ProcedurePort: ScriptPort {
     /// Sets the key ranges that this shard may serve. A procedure that uses a key outside them needs another shard.
     func setServedRanges(keys: [KeyRange])
     /// Runs a procedure on the shard's script thread, one at a time. Calls `completion` once, on the replica's event loop. It gets nil if a
-    /// read of the view has failed, and the procedure has then had no effect.
-    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void)
+    /// read of the view has failed, and the procedure has then had no effect. The run is killed once `scriptKillCallCount` exceeds
+    /// `killCalls`.
+    func run(_ procedure: Procedure, on view: ScriptTableView, killCalls: Int, completion: @escaping (ProcedureResult?) -> Void)
     /// Runs `work` on the shard's script thread, and then `completion` on the replica's event loop.
     func runOnScriptThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void)
 }

@@ -29,8 +29,8 @@ final class SlowProcedureRunner {
         var clockResetOffset: ClockOffset = .zero
         /// The feature level of the view. The log entry gets its rules, since the writes may act differently under later ones.
         var level: FeatureLevel = .v1
-        /// The engine's count of `SCRIPT KILL` calls when the script began. Only a later call kills this run, and not one that came while
-        /// the script waited.
+        /// The engine's count of `SCRIPT KILL` calls when the run got the thread. Only a later call kills this run, and not one that came
+        /// while the script was queued.
         var scriptKillCallsAtStart: Int = 0
         /// Whether the view could serve a linearizable read of the call's connection. A result without writes then needs no conditions.
         var isViewLinearizable: Bool = false
@@ -158,6 +158,7 @@ final class SlowProcedureRunner {
         waitQueue.startScript(waiter, claiming: keys, isExclusive: claim.isExclusive, timeLimit: limit)
         let writer: ProposalSummary? = replica.proposals.newestProposal(toAwaitBy: call, claiming: keys)
         currentRun = Run(waiter, call, limit, after: writer, at: replica.timing.now)
+        currentRun?.scriptKillCallsAtStart = scriptEngine.scriptKillCallCount
     }
 
     private func openViewIfDue(for run: Run) {
@@ -188,11 +189,10 @@ final class SlowProcedureRunner {
         run.startedAt = replica.timing.now
         run.level = replica.status.level
         run.clockResetOffset = replica.expiry.totalClockSetback
-        run.scriptKillCallsAtStart = scriptEngine.scriptKillCallCount
         run.isViewLinearizable = run.call.mayBeAnsweredAsRead(from: machine) && replica.holdsLeaseAndKnowsGroupClock
         let completion: (ProcedureResult?) -> Void = { [weak self] in self?.finish(run, on: view, with: $0) }
         switch run.call.body {
-        case .procedure(let procedure): scriptEngine.run(procedure, on: view, completion: completion)
+        case .procedure(let procedure): scriptEngine.run(procedure, on: view, killCalls: run.scriptKillCallsAtStart, completion: completion)
         case .longTransaction(let transaction): scriptEngine.runOnScriptThread({ transaction.result(on: view) }, completion: completion)
         }
     }

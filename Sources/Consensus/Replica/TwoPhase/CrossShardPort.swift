@@ -5,7 +5,8 @@ package import DecreeShardState
 /// Runs a command, a transaction or a script whose keys lie in several shards, at the client's node.
 package protocol CrossShardPort: ScriptPort {
     /// Runs the command on `rows`, and calls `completion` once, on the caller's thread. It gets nil if a read from `rows` has failed.
-    func run(_ command: Command, rows: any ProcedureRows, completion: @escaping (CrossShardResult?) -> Void)
+    /// A script is killed once `scriptKillCallCount` exceeds `killCalls`.
+    func run(_ command: Command, rows: any ProcedureRows, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void)
 }
 
 package struct CrossShardResult: Sendable {

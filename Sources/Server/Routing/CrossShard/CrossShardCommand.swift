@@ -209,9 +209,10 @@ final class CrossShardCommand: CoordinatorTask {
     private func executeCommand(on view: CrossShardRowView, _ attempt: TransactionAttempt) {
         guard view.readFailure == nil else { return handleExecutionResult(nil, view, attempt) }
         let runsSince: Instant = coordinator.clock.now()
-        if isScript { scriptKillCallsAtStart = scriptKillCallsAtStart ?? coordinator.commandRunner.scriptKillCallCount }
+        let killCalls: Int = scriptKillCallsAtStart ?? coordinator.commandRunner.scriptKillCallCount
+        if isScript { scriptKillCallsAtStart = killCalls }
         waitReason = .ownScriptIsRunning
-        coordinator.commandRunner.run(command, rows: view) { [self] result in
+        coordinator.commandRunner.run(command, rows: view, killCalls: killCalls) { [self] result in
             longestExecutionTime = max(longestExecutionTime, coordinator.clock.now() - runsSince)
             waitReason = .answersFromShards
             if isScriptKilled, result?.writes.isEmpty != false || view.isDryRun {

@@ -10,7 +10,7 @@ extension ShardProcess: ProcedurePort {
 
     func scriptText(of source: Procedure.Source) -> Bytes? { source.text }
 
-    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void) {
+    func run(_ procedure: Procedure, on view: ScriptTableView, killCalls: Int, completion: @escaping (ProcedureResult?) -> Void) {
         // Meanwhile other commands may write the key, and this replica may cease to lead.
         afterAWhile { completion(try? IncrementProcedure.result(procedure.keys[0], view.row(of: procedure.keys[0]))) }
     }
