@@ -1,5 +1,7 @@
+import DecreePaxos
 import DecreeProcesses
 import DecreeRESP
+import DecreeSharding
 import Foundation
 import Testing
 
@@ -55,6 +57,30 @@ extension ClusterTests {
                 cluster.expectFailure(naming: "high has begun empty")
                 let reply = try? RESPClient.ask(cluster.nodes[2].client, ["INCR", "visits"], seconds: 30)
                 cluster.expect(reply?.isRefusal == true, "INCR answers \(String(describing: reply))")
+            }
+        }
+
+        /// The node has no replica of the shard that identifies the cluster.
+        @Test(.timeLimit(.minutes(4))) func aDirectoryOfAFormerClusterAnswersForNoShard() async throws {
+            try await withCluster(try Cluster(shards: "  low: { keys: ..m, nodes: [dc1] }\n  high: { keys: m.., nodes: [dc2] }")) {
+                cluster in
+                let former = cluster.directory + "/former"
+                let lowIdentifies = ShardID(name: "low") < ShardID(name: "high")
+                let (node, key) = lowIdentifies ? (cluster.nodes[1], "visits") : (cluster.nodes[0], "a")
+                for value in ["former", "present"] {
+                    try cluster.startAll()
+                    cluster.insist("SET", key, value)
+                    guard value == "former" else { break }
+                    cluster.kill(cluster.nodes)
+                    try FileManager.default.moveItem(atPath: cluster.data(of: node), toPath: former)
+                    for other in cluster.nodes { try? FileManager.default.removeItem(atPath: cluster.data(of: other)) }
+                }
+                cluster.kill([node])
+                try cluster.start(node, with: cluster.command(node, data: former))
+                let isRefused = Deadline(30).wait { cluster.logText(of: cluster.nodes[2]).contains("another cluster") }
+                cluster.expect(isRefused, "the former cluster's node is not refused")
+                let reply = try? RESPClient.ask(cluster.nodes[2].client, ["GET", key], seconds: 30)
+                cluster.expect(reply?.isRefusal == true, "GET answers \(String(describing: reply))")
             }
         }
 

@@ -139,6 +139,17 @@ import Testing
         #expect(throws: WireError.foreignCluster) { try receiver.frame(datagram: sender.frame(of: [])) }
     }
 
+    @Test func theMapsTellClustersApartWhereAnIdentityIsUnknown() throws {
+        (receiver.clusterIdentity, receiver.mapIdentity) = (7, 1)
+        try greet()
+        sender.mapIdentity = 2
+        #expect(throws: WireError.foreignCluster) { try receiver.heard(sender.hello, from: one) }
+        #expect(throws: WireError.foreignCluster) { try sender.heard(receiver.hello, from: two) }
+        // The same cluster has begun a new map.
+        sender.clusterIdentity = 7
+        try greet()
+    }
+
     @Test func aRefusedHelloLeavesThePeerAsItWas() throws {
         receiver.clusterIdentity = 7
         try greet()

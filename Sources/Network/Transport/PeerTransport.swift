@@ -146,6 +146,12 @@ package final class PeerTransport: NetworkPort {
         set { codec.clusterIdentity = newValue }
     }
 
+    /// Must be set once it is known (see `FrameCodec.mapIdentity`).
+    package var mapIdentity: UInt64 {
+        get { codec.mapIdentity }
+        set { codec.mapIdentity = newValue }
+    }
+
     /// In the cluster file's order.
     package func status() -> [PeerStatus] { links.compactMap { $0?.status } }
 

@@ -21,6 +21,8 @@ package final class FrameCodec {
     /// The cluster's identity. It is fixed at the cluster's bootstrap, and stays the same for as long as the cluster exists. 0 while this
     /// node does not know it.
     package var clusterIdentity: UInt64 = 0
+    /// The genesis checksum of the map's group, or 0. It tells clusters apart if one of two nodes does not know `clusterIdentity`.
+    package var mapIdentity: UInt64 = 0
     package var mapEpoch: UInt64 = 0
 
     private struct Peer {
@@ -65,7 +67,7 @@ package final class FrameCodec {
         guard newestVersion > WireVersion.first else { return nil }
         return Hello(
             newestVersion: newestVersion, supportedLevel: supportedLevel, cluster: clusterIdentity, shards: shards,
-            name: names[Int(node.rawValue)], mapEpoch: mapEpoch)
+            name: names[Int(node.rawValue)], mapEpoch: mapEpoch, mapIdentity: mapIdentity)
     }
 
     /// Records the hello of a peer's probe. Nil means that the peer speaks version 3 only. Throws, and records nothing, if the sender
@@ -86,7 +88,7 @@ package final class FrameCodec {
     }
 
     private func check(_ hello: Hello, from peer: NodeID) throws(WireError) {
-        guard hello.shards == shards, isOwn(hello.cluster) else { throw .foreignCluster }
+        guard hello.shards == shards, isOwn(hello.cluster), !hasForeignMap(hello) else { throw .foreignCluster }
         guard hello.name == names[Int(peer.rawValue)] else { throw .misnamedSender(peer) }
     }
 
@@ -115,6 +117,12 @@ package final class FrameCodec {
 
     /// Whether an identity is this cluster's, as far as is known. One of the two nodes may not know of the cluster's bootstrap yet.
     private func isOwn(_ identity: UInt64) -> Bool { identity == 0 || clusterIdentity == 0 || identity == clusterIdentity }
+
+    /// A cluster can begin a new map, so the maps count only where the clusters' identities can't be compared.
+    private func hasForeignMap(_ hello: Hello) -> Bool {
+        guard hello.cluster == 0 || clusterIdentity == 0 else { return false }
+        return hello.mapIdentity != 0 && mapIdentity != 0 && hello.mapIdentity != mapIdentity
+    }
 
     // MARK: Writing
 

@@ -5,7 +5,8 @@ import NIOCore
 /// receives there. Later versions may add fields after these.
 ///
 ///     newest version u8 (never 0), supported feature level u16, identity of the cluster u64 (0: not known yet),
-///     checksum of the cluster's name and shards u64, hash of the sender's name u32, epoch of the sender's map u64 (left out if 0)
+///     checksum of the cluster's name and shards u64, hash of the sender's name u32, epoch of the sender's map u64,
+///     identity of the map's group u64 (zeros at the end are left out)
 package struct Hello: Hashable, Sendable {
     private static let byteCountMin: Int = 23
 
@@ -18,21 +19,28 @@ package struct Hello: Hashable, Sendable {
     package let name: UInt32
     /// 0 if the sender has no map, or is older than release 0.4.0.
     package private(set) var mapEpoch: UInt64
+    /// The genesis checksum of the map's group. 0 if the sender has no replica of it, or is older than release 0.8.0.
+    package private(set) var mapIdentity: UInt64
 
-    package init(newestVersion: UInt8, supportedLevel: FeatureLevel, cluster: UInt64, shards: UInt64, name: UInt32, mapEpoch: UInt64 = 0) {
+    package init(
+        newestVersion: UInt8, supportedLevel: FeatureLevel, cluster: UInt64, shards: UInt64, name: UInt32, mapEpoch: UInt64 = 0,
+        mapIdentity: UInt64 = 0
+    ) {
         self.newestVersion = newestVersion
         self.supportedLevel = supportedLevel
         self.cluster = cluster
         self.shards = shards
         self.name = name
         self.mapEpoch = mapEpoch
+        self.mapIdentity = mapIdentity
     }
 
-    package var byteCount: Int { Self.byteCountMin + (mapEpoch == 0 ? 0 : 8) }
+    package var byteCount: Int { Self.byteCountMin + (mapIdentity != 0 ? 16 : mapEpoch != 0 ? 8 : 0) }
 
     func write(to bytes: inout ByteBuffer) {
         bytes.writeMultipleIntegers(newestVersion, supportedLevel.rawValue, cluster, shards, name, endianness: .little)
-        if mapEpoch != 0 { bytes.writeLittle(mapEpoch) }
+        if mapEpoch != 0 || mapIdentity != 0 { bytes.writeLittle(mapEpoch) }
+        if mapIdentity != 0 { bytes.writeLittle(mapIdentity) }
     }
 
     /// Nil if the sender knows of no other version.
@@ -44,6 +52,7 @@ package struct Hello: Hashable, Sendable {
             newestVersion: version, supportedLevel: FeatureLevel(rawValue: try reader.integer()), cluster: try reader.integer(),
             shards: try reader.integer(), name: try reader.integer())
         if reader.remaining >= 8 { hello.mapEpoch = try reader.integer() }
+        if reader.remaining >= 8 { hello.mapIdentity = try reader.integer() }
         return hello
     }
 }

@@ -99,16 +99,19 @@ extension LoopReplicas: HostPort {
             client: client, elections: elections, leases: parts.leases, ordinal: ordinal)
         shards.sharedReads[ordinal] = SharedReads(lease: server.readLease, table: replica.table)
         let log: Logger = NodeLog.of(settings.shard.name, parts.log)
-        let isIdentifying: Bool = settings.shard.id == identifyingShard
-        server.onNotice = { [unowned server, unowned shards, storage = parts.storage] in
+        let identify = { [unowned server, unowned shards, identifyingShard, id = settings.shard.id] in
+            if id == identifyingShard { shards.identifyCluster(by: server.genesisChecksum) }
+            if id == ClusterDescription.mapID { shards.identifyMap(by: server.genesisChecksum) }
+        }
+        server.onNotice = { [unowned shards, storage = parts.storage] in
             if $0 == .groupBootstrapped || $0 == .joined { storage.hold(shard: ordinal) }
             // `decree apply` asks several times a second, and gets the answers itself.
             let level: Logger.Level = if case .membersWanted = $0 { .debug } else { .notice }
             log.log(level: level, "\(NoticeText.of($0, shards.groups.cluster))")
-            if isIdentifying { shards.identifyCluster(by: server.genesisChecksum) }
+            identify()
             shards.rolesChanged()
         }
-        if isIdentifying { shards.identifyCluster(by: server.genesisChecksum) }
+        identify()
         server.onProblem = { [unowned shards] in log.error("\(NoticeText.of($0, shards.groups.cluster))") }
         timing.endIteration = { [unowned shards] in shards.perform(ordinal) { $0.endEventLoopIteration() } }
         timing.woke = { [unowned shards] in shards.perform(ordinal) { $0.wakeTimerFired() } }
