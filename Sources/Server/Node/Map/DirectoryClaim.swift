@@ -32,12 +32,18 @@ struct DirectoryClaim: Sendable {
 
     /// Returns once the map has this directory, or the task is cancelled.
     func claimWhenSafe() async {
+        // The first try gives the directory an ID, so later ones could not tell.
+        let hasPast = !FileLookup.mayExist(Self.path(in: directory))
         var delay = Self.retryMilliseconds.lowerBound
+        var reportedFailure: String? = nil
         while true {
             do throws(ExitFailure) {
-                if try await tryClaim() { return await runtime.mapIsKnown(isDirectoryClaimed: true) }
+                if try await tryClaim(hasPast: hasPast) { return await runtime.mapIsKnown(isDirectoryClaimed: true) }
             } catch {
-                log.debug("\(error)")
+                // That the map has no leader yet is normal, and the status says so.
+                let isNews = !error.isUnavailable && error.description != reportedFailure
+                if isNews { reportedFailure = error.description }
+                log.log(level: isNews ? .warning : .debug, "\(error)")
             }
             do { try await Task.sleep(for: .milliseconds(delay)) } catch { return }
             delay = min(delay + delay / 4, Self.retryMilliseconds.upperBound)
@@ -51,9 +57,8 @@ struct DirectoryClaim: Sendable {
         await runtime.mapIsKnown(isDirectoryClaimed: true)
     }
 
-    private func tryClaim() async throws(ExitFailure) -> Bool {
+    private func tryClaim(hasPast: Bool) async throws(ExitFailure) -> Bool {
         let table = MapTable(runtime)
-        let hasPast = !FileLookup.mayExist(Self.path(in: directory))
         // The other nodes have had directories too, and may come back without them.
         for other in cluster.nodes where hasPast && other.id != node.id { _ = try await table.claimDirectory(Self.unknownID, of: other.id) }
         let own = try Self.ownID(in: directory)
