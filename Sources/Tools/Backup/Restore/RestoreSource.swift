@@ -229,7 +229,8 @@ package struct RestoreSource {
                 loss: loss(in: incomplete))
         case .backup(let path):
             let (name, tables): (String, [String: String]) = try RestorePlan.checkedTables(of: path, report: report)
-            return PastTables(clusterName: name, paths: tables, keys: nil, incomplete: (try? BackupManifest.read(path))?.incomplete ?? [])
+            let incomplete = (try? BackupManifest.read(path))?.incomplete ?? []
+            return PastTables(clusterName: name, paths: tables, keys: nil, incomplete: incomplete, loss: loss(in: incomplete))
         case .followed(let generation):
             defer { withExtendedLifetime(generation.hold) {} }
             if !salvages { try generation.checkFiles() }
