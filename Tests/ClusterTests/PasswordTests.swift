@@ -124,6 +124,19 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func aSingleNodeDoesNotForgetADeletedUser() async throws {
+        let users = "users: |\n  user default on >sesame ~* +@all\n  user former on >old ~* +@all\n"
+        try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: users)) { cluster in
+            let node = cluster.nodes[0]
+            try cluster.start(node)
+            _ = cluster.insist(password: "sesame", "ACL", "DELUSER", "former")
+            cluster.kill([node])
+            try FileManager.default.removeItem(atPath: cluster.data(of: node) + "/cluster.map")
+            let start = try Program.run(cluster.command(node), seconds: 20)
+            cluster.expect(start.ending == .exited(74) && start.output.contains("lacks changes by ACL"), "without its map: \(start)")
+        }
+    }
+
     @Test(.timeLimit(.minutes(3))) func anOutdatedFileOpensNoNodeAndRollingChangesWork() async throws {
         try await withCluster(try Cluster(shards: oneShard)) { cluster in
             let last = cluster.nodes[2]
