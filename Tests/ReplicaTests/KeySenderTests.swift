@@ -42,6 +42,21 @@ struct KeySenderTests {
         #expect(try move.target.table.rows.collection(of: Self.key)?.order == (level == .v4 ? order : nil))
     }
 
+    @Test(arguments: [false, true]) func theSourceCountsOnlyItsOwnKeysWhileItDeletesTheMovedOnes(changesLeader: Bool) throws {
+        let move = try Move()
+        move.receiverLevel = .v8
+        try move.source.run(.write(SetStrings(pairs: (["a"] + (0..<1200).map { "m\($0)" }).map { .init(key: Array($0.utf8), value: []) })))
+        move.sender.start()
+        #expect(move.run { move.target.table.machine.transfers.incoming?.hasArrived == true })
+        if changesLeader {
+            move.sender.stop()
+            move.sender.start()
+        }
+        #expect(move.run { move.source.table.rows.count < 1201 })
+        #expect(move.source.table.rows.count > 1)
+        #expect(try move.source.table.answer(.count) == .integer(1))
+    }
+
     @Test func aSplitEndsThoughOtherKeysComeFasterThanItsPasses() throws {
         let move = try Move()
         move.sender.start()

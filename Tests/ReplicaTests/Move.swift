@@ -41,7 +41,9 @@ final class Move: TimingPort {
                 pending.append { [unowned self] in completion(reply { try self.read(query) }) }
             },
             executeAtReceiver: { [unowned self] command, completion in
-                guard case .mutation(let mutation) = command else { return }
+                guard case .mutation(let mutation) = command else {
+                    return pending.append { [unowned self] in completion(reply { try self.readReceiver(command) }) }
+                }
                 guard mutation.neededLevel <= receiverLevel.rawValue else {
                     return pending.append { completion(.failed(.featureLevelNotReached(FeatureLevel(rawValue: mutation.neededLevel)))) }
                 }
@@ -76,6 +78,11 @@ final class Move: TimingPort {
             Issue.record(error)
             return .failed(.unavailable("the table failed"))
         }
+    }
+
+    private func readReceiver(_ command: Command) throws -> Outcome {
+        guard case .query(let query) = command, query != .featureLevel else { return .integer(Int64(receiverLevel.rawValue)) }
+        return try target.table.answer(query)
     }
 
     private func read(_ query: Query) throws -> Outcome {

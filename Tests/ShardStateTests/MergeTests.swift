@@ -62,6 +62,15 @@ import Testing
         #expect(low.table.rows.count == 0)
     }
 
+    @Test mutating func keysAreNotCountedWhileAnEarlierCopyRemains() throws {
+        let next = try copy("a", "b") + 1
+        try high.run(step(.prepare(attempt: next, Self.moved)))
+        #expect(try high.table.answer(.count) == .failed(.keysElsewhere))
+        try high.run(step(.clear(attempt: next, after: 0)))
+        try high.run(step(.put(attempt: next, [.string(key: bytes("a"), value: [], expiresAt: nil)])))
+        #expect(try high.table.answer(.count) == .integer(1))
+    }
+
     @Test mutating func aNewAttemptDeletesOnlyTheEarlierCopy() throws {
         _ = try copy("a", "b")
         try high.run(.set("y", "own"))

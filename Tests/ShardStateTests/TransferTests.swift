@@ -175,12 +175,43 @@ import Testing
         #expect(try target.run(.transfer(.put(attempt: attempt, [unknown]))) == .failed(.transferOutdated))
     }
 
-    @Test mutating func movedKeysDoNotCountWhileTheirRowsAreDeleted() throws {
+    /// Moves 600 keys, of which the source still has 101 afterwards.
+    private mutating func moveAndBeginToDelete() throws {
         for number in 3...600 { try source.run(.set("m\(number)", "")) }
-        _ = try handOver(attempt: try begin())
-        try #require(try source.run(.transfer(.remove(receiver: Self.receiver, after: 0))) == .integer(500))
-        let count = try source.table.answer(.count)
-        withKnownIssue("Moved keys count twice after a split") { #expect(count == .integer(1)) }
+        let attempt = try begin()
+        try target.run(.transfer(.prepare(attempt: attempt, Self.moved)))
+        for number in 1...600 { _ = try copy("m\(number)", attempt: attempt) }
+        #expect(try source.table.answer(.count) == .integer(601))
+        _ = try handOver(attempt: attempt)
+        let open = Mutation.transfer(.open(attempt: attempt, time: 0, slotsBefore: 0, recordsSizes: true))
+        try target.run(open)
+        #expect(try source.table.answer(.count) == .failed(.keysElsewhere))
+        try target.run(.set("m601", "does not count as moved, even if the entry is repeated"))
+        try target.run(open)
+        guard case .values(let answer) = try target.table.answer(.transfers) else { return }
+        #expect(try KeyTransfer(bytes: Array(answer)[0] ?? []).copy.sizes.isEmpty, "release 0.7.0 has to be able to read it")
+        let sizes = try #require(KeyTransfers(answer: Array(answer)).incoming?.copy.sizes)
+        try #require(try source.run(.transfer(.remove(receiver: Self.receiver, after: 0, sizes: sizes))) == .integer(500))
+    }
+
+    @Test mutating func movedKeysDoNotCountWhileTheirRowsAreDeleted() throws {
+        try moveAndBeginToDelete()
+        #expect(try source.table.answer(.count) == .integer(1))
+        #expect(try target.table.answer(.count) == .integer(601))
+        for transfer in source.table.machine.transfers.all { #expect(try KeyTransfer(bytes: transfer.bytes) == transfer) }
+        try source.run(.set("b", ""))
+        // A new leader goes on.
+        _ = try begin()
+        #expect(try source.table.answer(.count) == .integer(2))
+        #expect(try source.run(.transfer(.remove(receiver: Self.receiver, after: 500))) == .integer(0))
+        #expect(try source.table.answer(.count) == .integer(2))
+    }
+
+    @Test(arguments: [nil, Database.first]) mutating func keysCountAfterAFlushThatHasDeletedTheMovedRows(database: Database?) throws {
+        try moveAndBeginToDelete()
+        try source.run(.write(Flush(database: database)))
+        try source.run(.set("b", ""))
+        #expect(try source.table.answer(.count) == .integer(1))
     }
 
     @Test mutating func aScanMeetsKeysUntilTheOtherShardShowsThem() throws {

@@ -184,9 +184,9 @@ package struct Interpreter: Hashable, Sendable {
         case .get, .read: return try answerServed(query, from: rows, at: time, budget)
         case .scan(let after, let count, let pattern, let kind, let database):
             return try keyspace(rows).page(after: after, count: count, pattern: pattern, kind, in: database)
-        case .count: return .integer(keyspace(rows).size(of: .first))
-        case .databaseSizes: return .integers((0..<Int64(Database.count)).compactMap { Database($0).map(keyspace(rows).size) })
-        case .keyCounts: return KeyCounts(of: keyspace(rows), at: max(time, rows.time)).outcome
+        case .count: return .integer(try keyspace(rows).size(of: .first))
+        case .databaseSizes: return .integers(try (0..<Int64(Database.count)).compactMap { try Database($0).map(keyspace(rows).size) })
+        case .keyCounts: return try KeyCounts(of: keyspace(rows), at: max(time, rows.time)).outcome
         case .randomKey(let seed, let database): return .value(try keyspace(rows).randomKey(seed: seed, in: database))
         case .modifiedSlots(let keys): return .integers(try keys.map { Int64(clamping: try version(of: $0, in: rows)) })
         case .transaction(let transaction): return try answer(transaction, from: rows, at: time)
@@ -194,7 +194,7 @@ package struct Interpreter: Hashable, Sendable {
         case .rows(let keys): return .items(try keys.map { try Self.row(of: $0, in: rows) })
         case .movingRows(let keys):
             return .items(try [.rows(keys: keys), .modifiedSlots(keys: keys)].map { try answerServed($0, from: rows, at: time, budget) })
-        case .transfers: return .values(transfers.all.map(\.bytes))
+        case .transfers: return transfers.outcome
         case .elements(let collection, let range, let limit):
             return .values(try rows.elements(in: range, of: collection, limit: limit).flatMap { [$0.subkey, $0.value] })
         case .preconditions: return .done

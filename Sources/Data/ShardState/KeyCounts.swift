@@ -28,10 +28,10 @@ package struct KeyCounts: Hashable, Sendable {
     package init() {}
 
     /// While keys move, a shard has more rows than it counts as its keys. No count exceeds the number of keys.
-    init(of keyspace: Keyspace<some ReadableRows>, at time: UInt64) {
+    init(of keyspace: Keyspace<some ReadableRows>, at time: UInt64) throws {
         let counts: TTLCounts = keyspace.rows.ttlCounts
-        entries = (0..<Int64(Database.count)).compactMap { Database($0) }.map { database in
-            let size: Int64 = keyspace.size(of: database)
+        entries = try (0..<Int64(Database.count)).compactMap { Database($0) }.map { database in
+            let size: Int64 = try keyspace.size(of: database)
             let ttls: TTLCounts.Entry = counts[database]
             return Entry(
                 keys: size, expiringKeys: min(ttls.keyCount, size), averageTTL: ttls.averageTTL(at: time),

@@ -8,7 +8,12 @@ struct Keyspace<Base: ReadableRows> {
     let isSecondLevel: Bool
     let rules: EntryRules
 
-    func size(of database: Database) -> Int64 { transfers.size(of: database, rowCount: rows.size(of: database)) }
+    func size(of database: Database) throws -> Int64 {
+        let rowCount = rows.size(of: database)
+        return try transfers.size(of: database, rowCount: rowCount) {
+            rowCount == 0 ? nil : try rows.keys(after: 0, limit: 1, onlyIn: rowCount == rows.count ? nil : database).first?.id
+        }
+    }
 
     /// Leaves out keys of other databases, those that another shard serves by now, and those that have expired.
     func randomKey(seed: UInt64, in database: Database) throws -> Bytes? {

@@ -467,33 +467,13 @@ extension Router {
         isLocal: Bool, in database: Database, _ connection: ConnectionID, failure: @escaping Completion,
         success: @escaping ([Int64]) -> Void
     ) {
-        // Nodes of older releases do not know the `databaseSizes` query. So database 0 is counted with `count`, which all releases know.
-        let question: Query = database == .first ? .count : .databaseSizes
-        let shards: [ShardDescription] = cluster.shards
-        var numbers: [Int64] = Array(repeating: 0, count: shardCount)
-        // Counts the shards in stages, so that each is counted only after the shards that may still move keys to it. In the opposite order,
-        // keys that move between the two queries would be counted by neither shard.
-        func ask(_ stages: ArraySlice<[Int]>) {
-            guard cluster.shards == shards else {
-                return countKeysPerShard(isLocal: isLocal, in: database, connection, failure: failure, success: success)
-            }
-            guard let ordinals = stages.first else { return success(numbers) }
-            gatherReplies(ordinals.count) {
-                executeInShard(.query(question), at: ordinals[$0], isLocal: isLocal, connection: connection, completion: $1)
-            } then: { replies in
-                for (ordinal, reply) in zip(ordinals, replies) {
-                    switch reply {
-                    case .outcome(.integer(let number)) where number >= 0: numbers[ordinal] = number
-                    case .outcome(.integers(let sizes)) where sizes.count == Database.count:
-                        numbers[ordinal] = max(0, sizes[Int(database.number)] ?? 0)
-                    case .failed, .outcome(.failed): return failure(reply)
-                    case .outcome: return failure(.failed(.unavailable("a shard's answer is no count")))
-                    }
-                }
-                ask(stages.dropFirst())
-            }
-        }
-        ask(keyRoutes.shardOrdinalsInKeyMoveOrder(of: cluster, isLocal: isLocal)[...])
+        KeyCounter(
+            database: database, deadline: clock.now() + keyHandOverTimeout, clock: clock, shards: { self.cluster.shards },
+            stages: { self.keyRoutes.shardOrdinalsInKeyMoveOrder(of: self.cluster, isLocal: isLocal) },
+            ask: { self.executeInShard(.query($0), at: $1, isLocal: isLocal, connection: connection, completion: $2) }, failure: failure,
+            success: success
+        )
+        .count()
     }
 
     private static func weightedRandomIndex(from counts: [Int64], by random: UInt64) -> Int? {

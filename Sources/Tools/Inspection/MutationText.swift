@@ -34,7 +34,7 @@ enum MutationText {
         case .begin(let receiver, let keys): "move the keys from \(KeyText.quoted(keys.lower)) on to shard number \(receiver)"
         case .takeBack(let receiver, _): "take keys back from shard number \(receiver)"
         case .handOver(let receiver, _): "hand keys over to shard number \(receiver)"
-        case .remove(let receiver, _): "delete keys that shard number \(receiver) has now"
+        case .remove(let receiver, _, _): "delete keys that shard number \(receiver) has now"
         case .prepare(_, let keys): "get the keys from \(KeyText.quoted(keys.lower)) on from another shard"
         case .claim(let keys, let isAwaited):
             "\(isAwaited ? "wait for" : "serve") the keys from \(KeyText.quoted(keys.lower)) \(keys.upper.map { "to \(KeyText.quoted($0))" } ?? "on")"

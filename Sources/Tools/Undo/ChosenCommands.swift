@@ -103,7 +103,7 @@ struct ChosenCommands {
     }
 
     private mutating func note(_ command: TransferCommand, in row: SlottedEntry, of log: ShardLog) {
-        guard case .open(let attempt, _, _) = command.step else { return }
+        guard case .open(let attempt, _, _, _) = command.step else { return }
         shardsToReplay.insert(log.shard)
         // An `open` that was sent again counts with its first entry.
         let arrival = Arrival(shard: ShardID(name: log.shard).rawValue, link: command.link, attempt: attempt)

@@ -23,7 +23,7 @@ package enum ServiceReply: Hashable, Sendable {
     /// group whose feature level is too low for that query has never moved keys, so its refusal counts as an empty list.
     package var decodedKeyTransfers: KeyTransfers? {
         switch self {
-        case .outcome(.values(let found)): KeyTransfers(found.compactMap { $0.flatMap { try? KeyTransfer(bytes: $0) } })
+        case .outcome(.values(let found)): KeyTransfers(answer: Array(found))
         case .outcome: KeyTransfers()
         case .failed(let failure): failure == .featureLevelNotReached(.v2) || failure == .shardIsStarting ? KeyTransfers() : nil
         }

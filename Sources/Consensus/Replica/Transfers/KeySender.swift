@@ -56,6 +56,8 @@ package final class KeySender {
     private var sendRetryCount: Int = 0
     /// The function libraries (`FUNCTION LOAD`) that the current attempt has sent to the receiver.
     private var sentLibraries: [FunctionLibrary]?
+    /// Whether the receiver's feature level lets it record how many keys a split has brought.
+    private var receiverRecordsSizes: Bool = false
 
     /// `clientWriteDelayMax` is the longest time for which a client's write is delayed so that the copy can catch up.
     package init(
@@ -111,7 +113,7 @@ package final class KeySender {
         beginAttempt()
     }
 
-    func stop() {
+    package func stop() {
         requests.cancelAll()
         resetAttempt(to: .stopped)
     }
@@ -160,7 +162,9 @@ package final class KeySender {
             replicatedStage = reached
             switch reached {
             case .copying, .handingOver: prepareReceiver()
-            case .handedOver: deleteMovedRows(after: 0)
+            case .handedOver:
+                resetAttempt(to: .deletingMovedRows)
+                deleteMovedRows(after: 0)
             case .finished, .calledOff: stop()
             }
         }
@@ -173,7 +177,7 @@ package final class KeySender {
                 // The receiver already serves the keys. That is right if the previous attempt had reached its last stage. Otherwise the
                 // receiver got the keys in another way, such as from a backup, and the move must not overwrite them.
                 guard replicatedStage == .handingOver else { return stopWithPermanentFailure(.shardNotEmpty) }
-                return deleteMovedRows(after: 0)
+                return beginDeletion()
             }
             guard replicatedStage == .handingOver else { return beginCopy() }
             requests.writeToOwnShard(.takeBack(receiver: receiver.id.rawValue, attempt: attemptNumber)) { [self] _ in
@@ -186,7 +190,12 @@ package final class KeySender {
     /// Starts to copy rows. In a split, it first sends the function libraries. In a merge, it first has the receiver delete the rows that
     /// earlier attempts have copied.
     private func beginCopy(clearingAfter id: UInt64 = 0) {
-        guard endpoints.isMerge else { return copyLibraries { [self] in runNextCopyStep() } }
+        guard endpoints.isMerge else {
+            return requests.readReceiver(.featureLevel) { [self] outcome in
+                if case .integer(let level) = outcome { receiverRecordsSizes = level >= FeatureLevel.v8.rawValue }
+                copyLibraries { [self] in runNextCopyStep() }
+            }
+        }
         writeToReceiver(.clear(attempt: attemptNumber, after: rowScanLimit.nextScanCursor(after: id, endpoints.readReceiver))) {
             [self] outcome in
             guard case .integer(let next) = outcome else { return wait { $0.beginCopy(clearingAfter: id) } }
@@ -333,20 +342,35 @@ package final class KeySender {
             violated("the receiver opens only after the hand-over, and with all rows that were read")
         }
         let command: TransferCommand = .open(
-            attempt: attemptNumber, time: max(time, endpoints.groupClockMilliseconds()), slotsBefore: slotsUsed)
-        writeToReceiver(command) { [self] _ in deleteMovedRows(after: 0) }
+            attempt: attemptNumber, time: max(time, endpoints.groupClockMilliseconds()), slotsBefore: slotsUsed,
+            recordsSizes: receiverRecordsSizes)
+        writeToReceiver(command) { [self] _ in beginDeletion() }
     }
 
-    private func deleteMovedRows(after id: UInt64) {
+    /// Asks the receiver how many keys it has got, so that this shard's `DBSIZE` can leave out their rows until they are deleted.
+    private func beginDeletion() {
         replicatedStage = .handedOver
         resetAttempt(to: .deletingMovedRows)
-        requests.writeToOwnShard(
-            .remove(receiver: receiver.id.rawValue, after: rowScanLimit.nextScanCursor(after: id, endpoints.readOwnTable))
-        ) { [self] outcome in
-            guard case .integer(let next) = outcome else { return scheduleNewAttempt() }
-            guard next == 0 else { return deleteMovedRows(after: UInt64(clamping: next)) }
+        guard !endpoints.isMerge else { return deleteMovedRows(after: 0) }
+        requests.readReceiver(.transfers) { [self] outcome in
+            deleteMovedRows(after: 0, sizes: ServiceReply.outcome(outcome).decodedKeyTransfers?.incoming?.copy.sizes ?? [])
+        }
+    }
+
+    private func deleteMovedRows(after id: UInt64, sizes: [UInt64] = []) {
+        let cursor = rowScanLimit.nextScanCursor(after: id, endpoints.readOwnTable)
+        let command = TransferCommand.remove(receiver: receiver.id.rawValue, after: cursor, sizes: sizes)
+        requests.tryWriteToOwnShard(command) { [weak self] in self?.handleDeletionReply($0) }
+    }
+
+    private func handleDeletionReply(_ reply: ServiceReply) {
+        switch reply {
+        case .failed(.featureLevelNotReached(.v8)): deleteMovedRows(after: 0)
+        case .outcome(.integer(0)):
             replicatedStage = .finished
             stop()
+        case .outcome(.integer(let next)): deleteMovedRows(after: UInt64(clamping: next))
+        default: scheduleNewAttempt()
         }
     }
 

@@ -54,6 +54,13 @@ final class TransferRequests {
 
     func readOwnTable(_ query: Query, then: @escaping (Outcome) -> Void) { endpoints.readOwnTable(query, replyHandler(then)) }
 
+    func readReceiver(_ query: Query, then: @escaping (Outcome) -> Void) { endpoints.readReceiver(query, completion: replyHandler(then)) }
+
+    /// Unlike `writeToOwnShard`, this passes failures to `onReply` too, and not to `onFailure`.
+    func tryWriteToOwnShard(_ command: TransferCommand, onReply: @escaping TransferEndpoints.Completion) {
+        endpoints.writeToOwnShard(command, completion: unlessCancelled(onReply))
+    }
+
     func writeToOwnShard(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
         endpoints.writeToOwnShard(command, completion: replyHandler(then))
     }

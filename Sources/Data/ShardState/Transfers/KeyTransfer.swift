@@ -27,14 +27,16 @@ package struct KeyTransfer: Hashable, Sendable {
         case finished = 4
     }
 
-    /// The rows that a merge has copied so far. They lie among the shard's own.
+    /// The count of the moving keys' rows, which lie among the shard's own.
     package struct Copy: Hashable, Sendable {
-        /// No row up to this id belongs to any attempt.
+        /// The largest row id when the count began. A merge's copied rows come after it, and the rows that a split has left behind do not.
         var rowsBefore: UInt64 = 0
-        /// By database: how many keys the present attempt has made.
-        var sizes: [UInt64] = []
+        /// By database: the keys that a merge's present attempt has made, that a split has brought, or that a split has yet to delete.
+        package internal(set) var sizes: [UInt64] = []
 
         package init() {}
+
+        func size(of database: Database) -> UInt64 { sizes.dropFirst(Int(database.number)).first ?? 0 }
     }
 
     package let link: Link
@@ -44,7 +46,7 @@ package struct KeyTransfer: Hashable, Sendable {
     package internal(set) var stage: Stage
     /// Where keys have come to this shard: as many slots as the former one had used. See `KeyTransfers.modifiedSlot`.
     package internal(set) var slotsBefore: UInt64
-    /// Only for `mergeFrom`.
+    /// Empty for a split below feature level 8.
     package internal(set) var copy: Copy
 
     package init(_ link: Link, keys: KeyBounds, attempt: UInt64, stage: Stage, slotsBefore: UInt64 = 0, copy: Copy = Copy()) {
@@ -81,6 +83,8 @@ extension KeyTransfer.Stage: Comparable {
 extension KeyTransfer.Link {
     private static let shardCount: Int64 = 1 << 32
 
+    var isMergeFrom: Bool { if case .mergeFrom = self { true } else { false } }
+
     /// As the table has it: a shard's number, plus 2^32 for a merge into it, and 2^33 for one from it. The first keys have -1.
     package var number: Int64 {
         switch self {
@@ -101,8 +105,10 @@ extension KeyTransfer.Link {
 }
 
 /// The byte form: the link's number + 1 as a varint; the lower bound; the optional upper one; attempt u64, stage u8, slots u64. Keys that come
-/// by a merge also have their `Copy`.
+/// by a merge also have their `Copy`. Other transfers have it if bit 7 of the stage is set.
 extension KeyTransfer: ByteForm {
+    private static let hasCopy: UInt8 = 0x80
+
     package var byteCount: Int { keys.lower.count + (keys.upper?.count ?? 0) + copy.byteCount + 26 }
 
     package func write(to writer: inout ByteWriter) {
@@ -110,18 +116,20 @@ extension KeyTransfer: ByteForm {
         writer.write(counted: keys.lower)
         writer.write(optional: keys.upper)
         writer.write(attempt)
-        writer.write(stage.rawValue)
+        let isMarked = !link.isMergeFrom && !copy.sizes.isEmpty
+        writer.write(isMarked ? stage.rawValue | Self.hasCopy : stage.rawValue)
         writer.write(slotsBefore)
-        if case .mergeFrom = link { copy.write(to: &writer) }
+        if isMarked || link.isMergeFrom { copy.write(to: &writer) }
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
         guard let link = Link(number: Int64(clamping: try reader.readVarint()) - 1) else { throw .malformed("the number of a shard") }
         let keys = try KeyBounds(from: &reader)
         let attempt = try reader.read(UInt64.self)
-        guard let stage = Stage(rawValue: try reader.read()) else { throw .malformed("the stage of a transfer") }
+        let marked = try reader.read(UInt8.self)
+        guard let stage = Stage(rawValue: marked & ~Self.hasCopy) else { throw .malformed("the stage of a transfer") }
         self.init(link, keys: keys, attempt: attempt, stage: stage, slotsBefore: try reader.read())
-        if case .mergeFrom = link { copy = try Copy(from: &reader) }
+        if marked != stage.rawValue || link.isMergeFrom { copy = try Copy(from: &reader) }
     }
 }
 

@@ -29,11 +29,7 @@ extension KeyTransfers {
             guard isCopying(attempt, link) else { return .failed(.transferOutdated) }
             self[link]?.stage = .handingOver
             return .integers([Int64(clamping: rows.time), Int64(clamping: slot &+ slotsBefore)])
-        case .remove(_, let after):
-            guard let transfer = self[link], transfer.hasLeft else { return .failed(.transferOutdated) }
-            let next: UInt64 = try Self.remove(transfer.keys, after: after, from: &rows)
-            self[link]?.stage = next == 0 ? .finished : .handedOver
-            return .integer(Int64(clamping: next))
+        case .remove(_, let after, let sizes): return try removeMovedRows(of: link, after: after, sizes: sizes, from: &rows)
         case .prepare(let attempt, let keys) where link != .first: return prepare(merge: link, attempt, keys, largestID: rows.largestID)
         case .prepare(let attempt, let keys):
             if let incoming {
@@ -61,8 +57,9 @@ extension KeyTransfers {
                 self[link]?.copy.sizes = zip(copied, zip(Self.sizes(of: rows), sizes)).map { $0 &+ $1.0 &- $1.1 }
             }
             return .done
-        case .open(let attempt, let time, let slotsBefore):
+        case .open(let attempt, let time, let slotsBefore, let recordsSizes):
             guard self[link]?.attempt == attempt, self[link]?.stage != .calledOff else { return .failed(.transferOutdated) }
+            if recordsSizes, link == .first, isCopying(attempt) { self[link]?.copy.sizes = Self.sizes(of: rows) }
             // Adopts the former shard's time, so that keys that had expired there stay expired.
             rows.advance(to: time)
             self[link]?.stage = .handedOver
@@ -79,8 +76,28 @@ extension KeyTransfers {
         guard stage != .copying || knowsKeys && hasReceived(keys) else { return .failed(.keysElsewhere) }
         // The attempts of an established departure go on from its number, which is above all that a lost group has used.
         let attempt = max(slot, (existing?.attempt ?? 0) &+ 1)
-        self[link] = KeyTransfer(link, keys: stage == .copying ? keys : existing?.keys ?? keys, attempt: attempt, stage: stage)
+        self[link] = KeyTransfer(
+            link, keys: stage == .copying ? keys : existing?.keys ?? keys, attempt: attempt, stage: stage,
+            copy: existing?.copy ?? KeyTransfer.Copy())
         return .integers([Int64(clamping: attempt), Int64(stage.rawValue)])
+    }
+
+    private mutating func removeMovedRows(of link: KeyTransfer.Link, after id: UInt64, sizes: [UInt64], from rows: inout some Rows) throws
+        -> Outcome
+    {
+        guard var transfer = self[link], transfer.hasLeft else { return .failed(.transferOutdated) }
+        if transfer.stage == .handingOver, !sizes.isEmpty {
+            transfer.copy.sizes = sizes
+            transfer.copy.rowsBefore = rows.largestID
+        }
+        let before = Self.sizes(of: rows)
+        let next = try Self.remove(transfer.keys, after: id, from: &rows)
+        let removed = zip(before, Self.sizes(of: rows)).map(-)
+        transfer.copy.sizes = zip(transfer.copy.sizes, removed).map { $0 - min($0, $1) }
+        transfer.stage = next == 0 ? .finished : .handedOver
+        if next == 0 { transfer.copy = KeyTransfer.Copy() }
+        self[link] = transfer
+        return .integer(Int64(clamping: next))
     }
 
     private mutating func prepare(merge link: KeyTransfer.Link, _ attempt: UInt64, _ keys: KeyBounds, largestID: UInt64) -> Outcome {

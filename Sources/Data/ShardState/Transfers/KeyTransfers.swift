@@ -1,6 +1,6 @@
 import DecreeCommands
 import DecreeInvariants
-import DecreeRows
+package import DecreeRows
 
 /// All transfers of a shard's keys. They are replicated state beside its rows.
 ///
@@ -76,17 +76,29 @@ package struct KeyTransfers: Hashable, Sendable {
         hasReceived(key) && !all.contains { $0.hasLeft && $0.stage >= .handedOver && $0.keys.contains(key) }
     }
 
-    /// How many keys the shard counts, of the `rowCount` that a database has here. Rows that wait to be deleted may count too.
-    func size(of database: Database, rowCount: UInt64) -> Int64 {
+    /// How many keys of a database the shard serves. `oldestRow` looks up the lowest id of the database's rows.
+    func size(of database: Database, rowCount: UInt64, oldestRow: () throws -> UInt64?) rethrows -> Int64 {
         guard !isArriving, merge?.stage ?? .copying < .handedOver else { return 0 }
-        return all.reduce(Int64(clamping: rowCount)) { size, transfer in
-            guard transfer.stage == .copying else { return size }
-            return max(size - Int64(clamping: transfer.copy.sizes.dropFirst(Int(database.number)).first ?? 0), 0)
+        var size = rowCount
+        for transfer in all where transfer.copy.size(of: database) > 0 {
+            // Only a flush deletes a split's rows behind its back, and a flush leaves no older row.
+            let hasRows = try transfer.hasLeft ? oldestRow() ?? .max <= transfer.copy.rowsBefore : transfer.stage == .copying
+            if hasRows { size -= min(size, transfer.copy.size(of: database)) }
+        }
+        return Int64(clamping: size)
+    }
+
+    /// False during a hand-over, when the receiver may count the keys already, and while the rows of a merge's earlier attempt may remain.
+    var knowsSizes: Bool {
+        all.allSatisfy { transfer in
+            guard transfer.link.isMergeFrom, !transfer.hasArrived else { return transfer.stage != .handingOver }
+            return transfer.stage == .copying && transfer.copy.sizes.contains { $0 > 0 }
         }
     }
 
     func serves(_ command: Command, rules: EntryRules) -> Bool {
         if case .mutation(let mutation) = command, mutation.isFlush, !allowsFlush { return false }
+        if command.countsKeys, rules >= .eighth, !knowsSizes { return false }
         return switch command.keys {
         case .none: true
         case .one(let key): serves(key)
@@ -110,9 +122,7 @@ package struct KeyTransfers: Hashable, Sendable {
         for transfer in all where Self.isMergedCopy(transfer) { self[transfer.link]?.stage = .calledOff }
     }
 
-    private static func isMergedCopy(_ transfer: KeyTransfer) -> Bool {
-        if case .mergeFrom = transfer.link { transfer.stage == .copying } else { false }
-    }
+    private static func isMergedCopy(_ transfer: KeyTransfer) -> Bool { transfer.link.isMergeFrom && transfer.stage == .copying }
 
     /// The slot by which `WATCH` knows the last change of a key, so that no two changes have the same, though the key's shards count their slots apart.
     /// A row that has moved keeps what its former shard said, as a negative number.
@@ -126,4 +136,32 @@ package struct KeyTransfers: Hashable, Sendable {
 
     /// What the row of a key gets that has moved here. Without a slot of its former shard it counts as changed.
     static func storedSlot(former: UInt64?, own: UInt64) -> UInt64 { former.map { 0 &- $0 } ?? own }
+}
+
+/// The answer to `Query.transfers`. A node of release 0.7.0 skips a transfer that has a split's sizes. So each comes without them, and
+/// the first range again with them.
+extension KeyTransfers {
+    var outcome: Outcome {
+        let plain = all.map { transfer in
+            var plain = transfer
+            if !transfer.link.isMergeFrom { plain.copy = KeyTransfer.Copy() }
+            return plain
+        }
+        return .values((plain + all.filter { $0.link == .first && !$0.copy.sizes.isEmpty }).map(\.bytes))
+    }
+
+    package init(answer: [Bytes?]) {
+        let found = answer.compactMap { $0.flatMap { try? KeyTransfer(bytes: $0) } }
+        self.init(Array(Dictionary(found.map { ($0.link, $0) }) { $1 }.values))
+    }
+}
+
+extension Command {
+    /// Whether the command asks how many keys the shard has.
+    var countsKeys: Bool {
+        switch self {
+        case .query(.count), .query(.databaseSizes), .query(.keyCounts): true
+        default: false
+        }
+    }
 }

@@ -19,8 +19,8 @@ package enum TransferCommand: Hashable, Sendable {
     /// The shard does not serve the keys any more. The outcome is the log's time, and how many slots have been used.
     case handOver(receiver: UInt32, attempt: UInt64)
     /// The receiver serves the keys: deletes some of their rows whose ids are above `after`. The outcome is where to go on, or 0 at the
-    /// end.
-    case remove(receiver: UInt32, after: UInt64)
+    /// end. The first step brings `sizes`, the number of those rows by database, as the receiver has recorded it.
+    case remove(receiver: UInt32, after: UInt64, sizes: [UInt64] = [])
 
     // To the shard that gets the keys.
 
@@ -33,8 +33,8 @@ package enum TransferCommand: Hashable, Sendable {
     case libraries(attempt: UInt64, LibraryChange)
     /// The former shard's versions for `WATCH`, as of the hand-over.
     case absentKeys(attempt: UInt64, AbsentKeys)
-    /// The shard has all keys, and serves them from now on.
-    case open(attempt: UInt64, time: UInt64, slotsBefore: UInt64)
+    /// The shard has all keys, and serves them from now on. With `recordsSizes` it notes how many it has got, for `remove`.
+    case open(attempt: UInt64, time: UInt64, slotsBefore: UInt64, recordsSizes: Bool = false)
 
     /// One of the steps above, for a merge. Both shards get it in this form, which names the one whose keys move.
     indirect case merge(of: UInt32, TransferCommand)
@@ -47,7 +47,7 @@ package enum TransferCommand: Hashable, Sendable {
         let source: UInt32? = if case .merge(let source, _) = self { source } else { nil }
         switch step {
         case .begin(let receiver, _), .callOff(let receiver), .takeBack(let receiver, _), .handOver(let receiver, _),
-            .remove(let receiver, _):
+            .remove(let receiver, _, _):
             return source == nil ? .split(to: receiver) : .mergeInto(receiver)
         case .claim, .establish, .prepare, .clear, .put, .libraries, .absentKeys, .open, .merge:
             return source.map { .mergeFrom($0) } ?? .first
@@ -58,6 +58,8 @@ package enum TransferCommand: Hashable, Sendable {
 
     var neededLevel: UInt16 {
         switch self {
+        case .open(_, _, _, recordsSizes: true): 8
+        case .remove(_, _, let sizes) where !sizes.isEmpty: 8
         case .establish: 7
         case .put(_, let parts, _) where parts.contains(where: \.hasOrder): 4
         case .merge(_, let step): max(3, step.neededLevel)
@@ -99,13 +101,14 @@ package enum TransferredRow: Hashable, Sendable {
 }
 
 /// The byte form: what it is u8, then the operands in their order. Shards are u32; attempts, ids, times and slots u64; keys as in `KeyTransfer.swift`;
-/// rows as a count and each.
+/// rows as a count and each, and sizes likewise, as varints.
 extension TransferCommand {
     var byteCount: Int {
         switch self {
         case .claim(let keys, _), .begin(_, let keys), .prepare(_, let keys): keys.lower.count + (keys.upper?.count ?? 0) + 16
         case .establish(let transfers): transfers.all.reduce(16) { $0 + $1.byteCount }
-        case .callOff, .takeBack, .handOver, .remove, .clear, .open: 25
+        case .callOff, .takeBack, .handOver, .clear, .open: 25
+        case .remove(_, _, let sizes): 4 * sizes.count + 25
         case .merge(_, let step): step.byteCount + 5
         case .put(_, let parts, _): parts.reduce(14) { $0 + $1.byteCount }
         case .libraries(_, let change): change.byteCount + 9
@@ -127,12 +130,14 @@ extension TransferCommand {
         case .begin(let receiver, let keys): write(1, receiver, keys: keys)
         case .takeBack(let receiver, let attempt): write(2, receiver, attempt)
         case .handOver(let receiver, let attempt): write(3, receiver, attempt)
-        case .remove(let receiver, let after): write(4, receiver, after)
+        case .remove(let receiver, let after, let sizes):
+            write(sizes.isEmpty ? 4 : 18, receiver, after)
+            if !sizes.isEmpty { writer.write(list: sizes) { $0.writeVarint($1) } }
         case .prepare(let attempt, let keys): write(5, nil, attempt, keys: keys)
         case .put(let attempt, let parts, let ignoresExpiry):
             write(ignoresExpiry ? 8 : 6, nil, attempt)
             writer.write(list: parts) { $1.write(to: &$0) }
-        case .open(let attempt, let time, let slotsBefore): write(7, nil, attempt, time, slotsBefore)
+        case .open(let attempt, let time, let slotsBefore, let recordsSizes): write(recordsSizes ? 17 : 7, nil, attempt, time, slotsBefore)
         case .libraries(let attempt, let change):
             write(9, nil, attempt)
             change.write(to: &writer)
@@ -168,7 +173,8 @@ extension TransferCommand {
         case 4: self = .remove(receiver: try reader.read(), after: try reader.read())
         case 5: self = .prepare(attempt: try reader.read(), try KeyBounds(from: &reader))
         case 6, 8: self = .put(attempt: try reader.read(), try reader.readList(TransferredRow.init(from:)), ignoresExpiry: number == 8)
-        case 7: self = .open(attempt: try reader.read(), time: try reader.read(), slotsBefore: try reader.read())
+        case 7, 17:
+            self = .open(attempt: try reader.read(), time: try reader.read(), slotsBefore: try reader.read(), recordsSizes: number == 17)
         case 9: self = .libraries(attempt: try reader.read(), try LibraryChange(from: &reader))
         case 10, 11: self = .claim(try KeyBounds(from: &reader), isAwaited: number == 11)
         case 12: self = .absentKeys(attempt: try reader.read(), try AbsentKeys(from: &reader))
@@ -179,6 +185,11 @@ extension TransferCommand {
             let isOrdered = all.first?.link == .first && zip(all, all.dropFirst()).allSatisfy { $0.link < $1.link }
             guard isOrdered, all.allSatisfy({ $0.hasArrived || $0.hasLeft }) else { throw .malformed("the keys of an empty shard") }
             self = .establish(KeyTransfers(all))
+        case 18:
+            let (receiver, after): (UInt32, UInt64) = (try reader.read(), try reader.read())
+            let sizes = try reader.readList { (item) throws(CodingError) in try item.readVarint() }
+            guard sizes.count == Database.count else { throw .malformed("the sizes of the databases") }
+            self = .remove(receiver: receiver, after: after, sizes: sizes)
         default: throw .malformed("a transfer of keys")
         }
     }

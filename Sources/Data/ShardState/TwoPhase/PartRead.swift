@@ -44,6 +44,7 @@ package struct PartRead: Hashable, Sendable {
     func answer(from rows: some ReadableRows, at time: UInt64, _ interpreter: Interpreter) throws -> Outcome {
         let transfers: KeyTransfers = interpreter.transfers
         guard transfers.serves(ranges), transfers.servesAll || keys.allSatisfy(transfers.serves) else { return .failed(.keysElsewhere) }
+        if transaction.commands.contains(where: \.countsKeys), !transfers.knowsSizes { return .failed(.keysElsewhere) }
         let own: Outcome = try interpreter.answer(.transaction(transaction), from: rows, at: time)
         guard case .transaction(let outcomes?) = own else { return own }
         let now: UInt64 = max(time, rows.time)

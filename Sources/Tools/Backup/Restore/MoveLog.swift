@@ -43,7 +43,7 @@ struct MoveLog {
         case .handOver(_, let attempt):
             handOvers[link, default: [:]][attempt] = (handOvers[link]?[attempt]?.lowerBound ?? slot)...slot
             slotsBeforeOfHandOvers[link, default: [:]][attempt] = slot &+ ownSlotsBeforeMax
-        case .open(let attempt, _, let slotsBefore):
+        case .open(let attempt, _, let slotsBefore, _):
             opens[link, default: [:]][attempt] = (opens[link]?[attempt]?.lowerBound ?? slot)...slot
             slotsBeforeOfOpens[link, default: [:]][attempt] = slotsBeforeOfOpens[link]?[attempt] ?? slotsBefore
             ownSlotsBeforeMax = max(ownSlotsBeforeMax, slotsBefore)

@@ -96,8 +96,8 @@ final class FreshWorkload: NodeWorkload {
 
     private func addKey(_ program: Program) throws {
         let next = Gauge(in: WorkloadKind.countedDatabase) { _ in Request(keyless: ["DBSIZE"]) }
-        // `DBSIZE` counts keys twice while they move between shards.
-        next.trustsReads = false
+        // A split that has begun at an older feature level counts its keys twice.
+        next.trustsReads = space.run.simulation.formerLevel == nil
         try change(next, by: Request(["SET", space.newKey("k"), "1"]), program) { _ in
             addedKeyCount += 1
             return addedKeyCount

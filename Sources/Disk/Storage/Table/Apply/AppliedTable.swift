@@ -620,7 +620,7 @@ struct AppliedTable: ~Copyable {
             try verifyAgainstQuorumHash(nonRowState.recentTableHashes.last { $0.slot == Slot(slot) }, hash)
         case .compareRows(let slot, let hash): try verifyAgainstQuorumHash(rowsHash(at: Slot(slot)), hash)
         case .transfer(let transfer):
-            if case .open(_, let time, _) = transfer.step, time > rows.time { expiryReporter.didKeyTransferAdvanceClock = true }
+            if case .open(_, let time, _, _) = transfer.step, time > rows.time { expiryReporter.didKeyTransferAdvanceClock = true }
         default: break
         }
         do {
