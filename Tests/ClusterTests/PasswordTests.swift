@@ -212,6 +212,39 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "redis-cli") != nil, "needs redis-cli"))
+    func certificatesThatAwaitARestartOpenNoNode() async throws {
+        let certified = "tls: { certificates: ., clients: certified }"
+        try await withCluster(try Cluster(shards: oneShard, settings: certified)) { cluster in
+            let (last, file) = (cluster.nodes[2], cluster.directory + "/last.yaml")
+            try cluster.succeed("certificates", "--config", cluster.configuration, "--out", cluster.directory)
+            try cluster.writeConfiguration(shards: oneShard, settings: "tls: .", to: file)
+            for node in cluster.nodes.dropLast() { try cluster.start(node) }
+            try cluster.start(last, with: cluster.command(last, configuration: file))
+            try #require(Deadline(60).wait { cluster.logText(of: last).contains("refuses all clients") })
+            try cluster.writeConfiguration(shards: oneShard, settings: certified, to: file)
+            try #require(Deadline(60).wait { cluster.logText(of: last).contains("the users have been read again") })
+            try cluster.script("redis-cli --tls --cacert authority.pem -p \(last.client.port) GET k", says: "NOAUTH")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func aUserLeavesWithTheFilesWhileANodeIsDown() async throws {
+        let users = "users: |\n  user default on >sesame ~* &* +@all\n"
+        try await withCluster(try Cluster(shards: oneShard, settings: users)) { cluster in
+            let first = cluster.nodes[0]
+            for node in cluster.nodes { try cluster.start(node) }
+            _ = cluster.insist(password: "sesame", "ACL", "SETUSER", "app", "on", ">own")
+            cluster.kill([cluster.nodes[2]])
+            try cluster.writeConfiguration(shards: oneShard, settings: users + "  user app on >own\n")
+            let copy = cluster.data(of: first) + "/cluster.map/users.json"
+            let hasBase = Deadline(60).wait { (try? String(contentsOfFile: copy, encoding: .utf8))?.contains("bases") == true }
+            cluster.expect(hasBase, "the files' line is not recorded")
+            try cluster.writeConfiguration(shards: oneShard, settings: users)
+            let isGone = Deadline(60).wait { (try? RESPClient.ask(first.client, ["AUTH", "app", "own"]))?.errorCode == "WRONGPASS" }
+            cluster.expect(isGone, "the user still logs in")
+        }
+    }
+
     @Test(.timeLimit(.minutes(3))) func aStartDropsTLSOnlyOnPurpose() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: "tls: { certificates: ., clients: certified }")) {
             cluster in

@@ -6,7 +6,7 @@ import Logging
 /// A node's part in the map's `ClusterProtection`: what it has to write there, and whether it has to refuse all clients.
 struct NodeProtection {
     static let lockOutReason: String =
-        "this node's files let everybody in, but its cluster is protected: give it the users and the tls of the other nodes"
+        "this node's files let everybody in, but its cluster is protected: give it the other nodes' users, or restart it with their tls"
 
     let node: String
     private let records: Protections

@@ -120,9 +120,8 @@ actor NodeUsers {
             guard case .success = await table.replace(row: MapTable.usersKey, nil, with: JSONText.of(changes)) else { return false }
         }
         // After a failure, the next read tries again.
-        if let stored, Self.decoded(stored) == changes,
-            let next = changes.updatingBases(from: files, at: protection.node, of: passwordGuard.cluster.nodes.map(\.name)).map(
-                JSONText.of),
+        if let stored, let running = await runningMajority(), Self.decoded(stored) == changes,
+            let next = changes.updatingBases(from: files, at: protection.node, of: running).map(JSONText.of),
             case .success(true) = await table.replace(row: MapTable.usersKey, stored, with: next)
         {
             await follow(next)
@@ -133,6 +132,14 @@ actor NodeUsers {
         awaitsProtection = false
         await useCurrent()
         return true
+    }
+
+    /// The names of this node and of the peers that it hears, if they are a majority.
+    private func runningMajority() async -> [String]? {
+        let heard = await runtime.heardPeers()
+        let all = passwordGuard.cluster.nodes
+        let running = all.filter { $0.name == protection.node || heard.contains($0.id) }
+        return 2 * running.count > all.count ? running.map(\.name) : nil
     }
 
     /// Writes this node's state into the map's row, and takes up the result. Returns false if the row has to be read again.
@@ -193,8 +200,10 @@ actor NodeUsers {
     /// - Parameter needsClientCertificates: what the files say. It holds from the next start on, which `decree apply` must be able to ask for.
     func use(files: Users, needsClientCertificates: Bool) async throws(ExitFailure) {
         try check(files: files)
+        // Until its next start the node asks for no certificate, so that setting must not end a lock-out.
+        let awaitsRestart = needsClientCertificates && !isLockedOut
         self.files = files
-        protection.use(isProtected: !files.isOpen || needsClientCertificates || passwordGuard.cluster.needsClientCertificates)
+        protection.use(isProtected: !files.isOpen || awaitsRestart || passwordGuard.cluster.needsClientCertificates)
         do { try protections.record(files: files) } catch { log.error("\(Protections.unrecordedText): \(error)") }
         await useCurrent()
         log.notice("the users have been read again")

@@ -112,6 +112,9 @@ final class NodeRuntime {
             .nonisolated()
     }
 
+    /// The peers that have sent something within five seconds, which outlasts most restarts.
+    var heardPeers: Set<NodeID> { shards.transport?.peers(heardWithin: .seconds(5)) ?? [] }
+
     /// The map's level covers its replicas, also those that are down. The transport knows the other nodes, if it has met them.
     func hasNode(below level: FeatureLevel) -> Bool {
         let mapLevel: UInt16 = shards.router?.clusterMapGroupExecutor?.featureLevel ?? 0

@@ -175,6 +175,12 @@ final class NodeRuntimeHandle: Sendable {
         return (try? await epoch?.get()) ?? 0
     }
 
+    func heardPeers() async -> Set<NodeID> {
+        // Under the lock, so that nothing comes to an event loop that has ended.
+        let peers = groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.heardPeers } }
+        return (try? await peers?.get()) ?? []
+    }
+
     /// Whether some node is known to run a release below this level.
     func hasNode(below level: FeatureLevel) async -> Bool {
         (try? await first.eventLoop.submit { [first] in first.value.hasNode(below: level) }.get()) ?? false
