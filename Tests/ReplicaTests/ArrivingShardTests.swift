@@ -161,6 +161,19 @@ import Testing
         #expect(world.replies.count == 2, "once the keys have arrived, all shards are asked at once")
     }
 
+    @Test func aCountStartsOverIfKeysMoveAfterTheirSourceHasAnswered() throws {
+        append("1", to: "n")
+        try run()
+        try takeUpMap()
+        world.replies = []
+        send(.totalKeyCount(isLocal: false))
+        // The sources name their transfers. Then `low` counts, and names them again.
+        for shard in [low, middle, low, low] { try shard.answer() }
+        try handOver(from: "m", low, middle)()
+        try run(rounds: 20)
+        #expect(world.replies == [.outcome(.integer(1))])
+    }
+
     @Test func aRandomKeyIsDrawnAgainIfItHasJustMoved() throws {
         append("1", to: "n")
         try run()

@@ -60,7 +60,7 @@ struct KeySenderTests {
     @Test func aSplitEndsThoughOtherKeysComeFasterThanItsPasses() throws {
         let move = try Move()
         move.sender.start()
-        let isFinished = try move.run(steps: 60) {
+        let isFinished = try move.run(steps: 80) {
             let first = move.source.table.rows.largestID
             // A page has 1,024 rows while keys are copied, and 500 while they are deleted.
             let count: UInt64 = move.sender.replicatedStage == .handedOver ? 510 : 1_030

@@ -62,10 +62,11 @@ import Testing
         #expect(low.table.rows.count == 0)
     }
 
-    @Test mutating func keysAreNotCountedWhileAnEarlierCopyRemains() throws {
+    @Test(arguments: [false, true]) mutating func anEarlierCopyNeverCounts(isFlushed: Bool) throws {
         let next = try copy("a", "b") + 1
-        try high.run(step(.prepare(attempt: next, Self.moved)))
-        #expect(try high.table.answer(.count) == .failed(.keysElsewhere))
+        if isFlushed { try high.run(.write(Flush(database: Database(1)))) }
+        try high.run(step(.prepare(attempt: next, Self.moved, keepsSizes: true)))
+        #expect(try high.table.answer(.count) == (isFlushed ? .failed(.keysElsewhere) : .integer(1)))
         try high.run(step(.clear(attempt: next, after: 0)))
         try high.run(step(.put(attempt: next, [.string(key: bytes("a"), value: [], expiresAt: nil)])))
         #expect(try high.table.answer(.count) == .integer(1))

@@ -184,7 +184,7 @@ package final class Router: CommandService {
             )
             .fillPage(from: cursor)
         case .totalKeyCount(let isLocal, let database):
-            countKeysPerShard(isLocal: isLocal, in: database, connection, failure: completion) {
+            countKeysPerShard(isLocal: isLocal, in: database, isExact: true, connection, failure: completion) {
                 completion(.outcome(.integer($0.reduce(0, &+))))
             }
         case .keyspaceStatistics: sumKeyspaceStatistics(completion: completion)
@@ -452,7 +452,7 @@ extension Router {
     /// Picks a shard at random, weighted by its number of keys so that every key is equally likely, and asks it for a random key. A shard
     /// can turn out empty because its keys have just moved away or expired. It is then added to `empty`, and another shard is picked.
     private func drawRandomKey(isLocal: Bool, in database: Database, empty: Set<ShardID> = [], completion: @escaping Completion) {
-        countKeysPerShard(isLocal: isLocal, in: database, .nodeInternal, failure: completion) { [self] numbers in
+        countKeysPerShard(isLocal: isLocal, in: database, isExact: false, .nodeInternal, failure: completion) { [self] numbers in
             let weights: [Int64] = zip(cluster.shards, numbers).map { empty.contains($0.id) ? 0 : $1 }
             guard let ordinal = Self.weightedRandomIndex(from: weights, by: random()) else { return completion(.outcome(.value(nil))) }
             let tried: Set<ShardID> = empty.union([cluster.shards[ordinal].id])
@@ -464,11 +464,11 @@ extension Router {
     }
 
     private func countKeysPerShard(
-        isLocal: Bool, in database: Database, _ connection: ConnectionID, failure: @escaping Completion,
+        isLocal: Bool, in database: Database, isExact: Bool, _ connection: ConnectionID, failure: @escaping Completion,
         success: @escaping ([Int64]) -> Void
     ) {
         KeyCounter(
-            database: database, deadline: clock.now() + keyHandOverTimeout, clock: clock, shards: { self.cluster.shards },
+            database: database, deadline: isExact ? clock.now() + keyHandOverTimeout : nil, clock: clock, shards: { self.cluster.shards },
             stages: { self.keyRoutes.shardOrdinalsInKeyMoveOrder(of: self.cluster, isLocal: isLocal) },
             ask: { self.executeInShard(.query($0), at: $1, isLocal: isLocal, connection: connection, completion: $2) }, failure: failure,
             success: success

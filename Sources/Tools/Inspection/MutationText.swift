@@ -35,7 +35,7 @@ enum MutationText {
         case .takeBack(let receiver, _): "take keys back from shard number \(receiver)"
         case .handOver(let receiver, _): "hand keys over to shard number \(receiver)"
         case .remove(let receiver, _, _): "delete keys that shard number \(receiver) has now"
-        case .prepare(_, let keys): "get the keys from \(KeyText.quoted(keys.lower)) on from another shard"
+        case .prepare(_, let keys, _): "get the keys from \(KeyText.quoted(keys.lower)) on from another shard"
         case .claim(let keys, let isAwaited):
             "\(isAwaited ? "wait for" : "serve") the keys from \(KeyText.quoted(keys.lower)) \(keys.upper.map { "to \(KeyText.quoted($0))" } ?? "on")"
         case .establish(let transfers):

@@ -56,7 +56,7 @@ package final class KeySender {
     private var sendRetryCount: Int = 0
     /// The function libraries (`FUNCTION LOAD`) that the current attempt has sent to the receiver.
     private var sentLibraries: [FunctionLibrary]?
-    /// Whether the receiver's feature level lets it record how many keys a split has brought.
+    /// Whether the receiver's feature level lets it keep count of the copied keys.
     private var receiverRecordsSizes: Bool = false
 
     /// `clientWriteDelayMax` is the longest time for which a client's write is delayed so that the copy can catch up.
@@ -161,7 +161,9 @@ package final class KeySender {
             attemptNumber = UInt64(clamping: number)
             replicatedStage = reached
             switch reached {
-            case .copying, .handingOver: prepareReceiver()
+            case .copying, .handingOver:
+                // A split's new shard has its feature level only once it has taken a command.
+                if endpoints.isMerge { readReceiverLevel { [self] in prepareReceiver() } } else { prepareReceiver() }
             case .handedOver:
                 resetAttempt(to: .deletingMovedRows)
                 deleteMovedRows(after: 0)
@@ -170,8 +172,16 @@ package final class KeySender {
         }
     }
 
+    private func readReceiverLevel(then: @escaping () -> Void) {
+        requests.readReceiver(.featureLevel) { [self] outcome in
+            if case .integer(let level) = outcome { receiverRecordsSizes = level >= FeatureLevel.v8.rawValue }
+            then()
+        }
+    }
+
     private func prepareReceiver() {
-        writeToReceiver(.prepare(attempt: attemptNumber, movingKeys)) { [self] outcome in
+        let keepsSizes = endpoints.isMerge && receiverRecordsSizes
+        writeToReceiver(.prepare(attempt: attemptNumber, movingKeys, keepsSizes: keepsSizes)) { [self] outcome in
             guard outcome != .failed(.locked) else { return scheduleNewAttempt() }
             if outcome == .integer(1) {
                 // The receiver already serves the keys. That is right if the previous attempt had reached its last stage. Otherwise the
@@ -190,12 +200,7 @@ package final class KeySender {
     /// Starts to copy rows. In a split, it first sends the function libraries. In a merge, it first has the receiver delete the rows that
     /// earlier attempts have copied.
     private func beginCopy(clearingAfter id: UInt64 = 0) {
-        guard endpoints.isMerge else {
-            return requests.readReceiver(.featureLevel) { [self] outcome in
-                if case .integer(let level) = outcome { receiverRecordsSizes = level >= FeatureLevel.v8.rawValue }
-                copyLibraries { [self] in runNextCopyStep() }
-            }
-        }
+        guard endpoints.isMerge else { return readReceiverLevel { [self] in copyLibraries { [self] in runNextCopyStep() } } }
         writeToReceiver(.clear(attempt: attemptNumber, after: rowScanLimit.nextScanCursor(after: id, endpoints.readReceiver))) {
             [self] outcome in
             guard case .integer(let next) = outcome else { return wait { $0.beginCopy(clearingAfter: id) } }

@@ -31,7 +31,7 @@ package struct KeyTransfer: Hashable, Sendable {
     package struct Copy: Hashable, Sendable {
         /// The largest row id when the count began. A merge's copied rows come after it, and the rows that a split has left behind do not.
         var rowsBefore: UInt64 = 0
-        /// By database: the keys that a merge's present attempt has made, that a split has brought, or that a split has yet to delete.
+        /// By database: the keys that a merge has copied, that a split has brought, or that a split has yet to delete.
         package internal(set) var sizes: [UInt64] = []
 
         package init() {}

@@ -30,8 +30,9 @@ extension KeyTransfers {
             self[link]?.stage = .handingOver
             return .integers([Int64(clamping: rows.time), Int64(clamping: slot &+ slotsBefore)])
         case .remove(_, let after, let sizes): return try removeMovedRows(of: link, after: after, sizes: sizes, from: &rows)
-        case .prepare(let attempt, let keys) where link != .first: return prepare(merge: link, attempt, keys, largestID: rows.largestID)
-        case .prepare(let attempt, let keys):
+        case .prepare(let attempt, let keys, let keepsSizes) where link != .first:
+            return prepare(merge: link, attempt, keys, largestID: rows.largestID, keepsSizes: keepsSizes)
+        case .prepare(let attempt, let keys, _):
             if let incoming {
                 if incoming.stage >= .handedOver { return .integer(1) }
                 guard attempt > incoming.attempt else { return .failed(.transferOutdated) }
@@ -42,8 +43,10 @@ extension KeyTransfers {
             self[.first] = KeyTransfer(.first, keys: keys, attempt: attempt, stage: .copying)
             return .integer(0)
         case .clear(let attempt, let after):
-            guard let transfer = self[link], isCopying(attempt, link) else { return .failed(.transferOutdated) }
-            return .integer(Int64(clamping: try Self.remove(transfer.keys, after: max(after, transfer.copy.rowsBefore), from: &rows)))
+            guard var transfer = self[link], isCopying(attempt, link) else { return .failed(.transferOutdated) }
+            let next = try Self.removeRows(of: &transfer, after: max(after, transfer.copy.rowsBefore), from: &rows)
+            self[link] = transfer
+            return .integer(Int64(clamping: next))
         case .libraries, .merge: return .failed(.transferOutdated)
         case .absentKeys(let attempt, _): return isCopying(attempt) ? .done : .failed(.transferOutdated)
         case .put(let attempt, let parts, let ignoresExpiry):
@@ -90,17 +93,16 @@ extension KeyTransfers {
             transfer.copy.sizes = sizes
             transfer.copy.rowsBefore = rows.largestID
         }
-        let before = Self.sizes(of: rows)
-        let next = try Self.remove(transfer.keys, after: id, from: &rows)
-        let removed = zip(before, Self.sizes(of: rows)).map(-)
-        transfer.copy.sizes = zip(transfer.copy.sizes, removed).map { $0 - min($0, $1) }
+        let next = try Self.removeRows(of: &transfer, after: id, from: &rows)
         transfer.stage = next == 0 ? .finished : .handedOver
         if next == 0 { transfer.copy = KeyTransfer.Copy() }
         self[link] = transfer
         return .integer(Int64(clamping: next))
     }
 
-    private mutating func prepare(merge link: KeyTransfer.Link, _ attempt: UInt64, _ keys: KeyBounds, largestID: UInt64) -> Outcome {
+    private mutating func prepare(merge link: KeyTransfer.Link, _ attempt: UInt64, _ keys: KeyBounds, largestID: UInt64, keepsSizes: Bool)
+        -> Outcome
+    {
         let existing: KeyTransfer? = self[link]
         if existing?.hasArrived == true { return .integer(1) }
         guard attempt > existing?.attempt ?? 0 else { return .failed(.transferOutdated) }
@@ -110,6 +112,8 @@ extension KeyTransfers {
         var copy = KeyTransfer.Copy()
         copy.rowsBefore = existing?.copy.rowsBefore ?? largestID
         copy.sizes = Array(repeating: 0, count: Database.count)
+        // A flush, which calls an attempt off, may have deleted some of its rows.
+        if keepsSizes, let existing, existing.stage == .copying { copy.sizes = existing.copy.sizes }
         self[link] = KeyTransfer(link, keys: keys, attempt: attempt, stage: .copying, copy: copy)
         return .integer(0)
     }
@@ -122,9 +126,12 @@ extension KeyTransfers {
     private static let removedPerStepMax = 500
 
     /// Returns the id after which to go on, or 0 at the end.
-    private static func remove(_ keys: KeyBounds, after id: UInt64, from rows: inout some Rows) throws -> UInt64 {
+    private static func removeRows(of transfer: inout KeyTransfer, after id: UInt64, from rows: inout some Rows) throws -> UInt64 {
         let page = try rows.keys(after: id, limit: removedPerStepMax)
-        for row in page where keys.contains(row.key) { _ = try rows.remove(row.key) }
+        let before = sizes(of: rows)
+        for row in page where transfer.keys.contains(row.key) { _ = try rows.remove(row.key) }
+        let removed = zip(before, sizes(of: rows)).map(-)
+        transfer.copy.sizes = zip(transfer.copy.sizes, removed).map { $0 - min($0, $1) }
         return page.count < removedPerStepMax ? 0 : page.last?.id ?? 0
     }
 

@@ -88,7 +88,7 @@ package struct KeyTransfers: Hashable, Sendable {
         return Int64(clamping: size)
     }
 
-    /// False during a hand-over, when the receiver may count the keys already, and while the rows of a merge's earlier attempt may remain.
+    /// False during a hand-over, when the receiver may count the keys already, and while a merge may have rows that it has not counted.
     var knowsSizes: Bool {
         all.allSatisfy { transfer in
             guard transfer.link.isMergeFrom, !transfer.hasArrived else { return transfer.stage != .handingOver }

@@ -25,7 +25,8 @@ package enum TransferCommand: Hashable, Sendable {
     // To the shard that gets the keys.
 
     /// Empties the shard for the keys of a new attempt. The outcome is 1 if the shard serves them already, and otherwise 0.
-    case prepare(attempt: UInt64, KeyBounds)
+    /// With `keepsSizes`, a merge goes on counting the rows of its earlier attempts until `clear` has deleted them.
+    case prepare(attempt: UInt64, KeyBounds, keepsSizes: Bool = false)
     /// For a merge, where `prepare` can't empty the shard: deletes some rows of earlier attempts, as `remove` does.
     case clear(attempt: UInt64, after: UInt64)
     /// Only the former shard decides what has expired, so the rows are written as if no time had passed. Release 0.2.0 went by this shard's time.
@@ -58,7 +59,7 @@ package enum TransferCommand: Hashable, Sendable {
 
     var neededLevel: UInt16 {
         switch self {
-        case .open(_, _, _, recordsSizes: true): 8
+        case .open(_, _, _, recordsSizes: true), .prepare(_, _, keepsSizes: true): 8
         case .remove(_, _, let sizes) where !sizes.isEmpty: 8
         case .establish: 7
         case .put(_, let parts, _) where parts.contains(where: \.hasOrder): 4
@@ -105,7 +106,7 @@ package enum TransferredRow: Hashable, Sendable {
 extension TransferCommand {
     var byteCount: Int {
         switch self {
-        case .claim(let keys, _), .begin(_, let keys), .prepare(_, let keys): keys.lower.count + (keys.upper?.count ?? 0) + 16
+        case .claim(let keys, _), .begin(_, let keys), .prepare(_, let keys, _): keys.lower.count + (keys.upper?.count ?? 0) + 16
         case .establish(let transfers): transfers.all.reduce(16) { $0 + $1.byteCount }
         case .callOff, .takeBack, .handOver, .clear, .open: 25
         case .remove(_, _, let sizes): 4 * sizes.count + 25
@@ -133,7 +134,7 @@ extension TransferCommand {
         case .remove(let receiver, let after, let sizes):
             write(sizes.isEmpty ? 4 : 18, receiver, after)
             if !sizes.isEmpty { writer.write(list: sizes) { $0.writeVarint($1) } }
-        case .prepare(let attempt, let keys): write(5, nil, attempt, keys: keys)
+        case .prepare(let attempt, let keys, let keepsSizes): write(keepsSizes ? 19 : 5, nil, attempt, keys: keys)
         case .put(let attempt, let parts, let ignoresExpiry):
             write(ignoresExpiry ? 8 : 6, nil, attempt)
             writer.write(list: parts) { $1.write(to: &$0) }
@@ -171,7 +172,7 @@ extension TransferCommand {
         case 2: self = .takeBack(receiver: try reader.read(), attempt: try reader.read())
         case 3: self = .handOver(receiver: try reader.read(), attempt: try reader.read())
         case 4: self = .remove(receiver: try reader.read(), after: try reader.read())
-        case 5: self = .prepare(attempt: try reader.read(), try KeyBounds(from: &reader))
+        case 5, 19: self = .prepare(attempt: try reader.read(), try KeyBounds(from: &reader), keepsSizes: number == 19)
         case 6, 8: self = .put(attempt: try reader.read(), try reader.readList(TransferredRow.init(from:)), ignoresExpiry: number == 8)
         case 7, 17:
             self = .open(attempt: try reader.read(), time: try reader.read(), slotsBefore: try reader.read(), recordsSizes: number == 17)

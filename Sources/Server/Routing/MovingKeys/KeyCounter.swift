@@ -11,8 +11,8 @@ struct KeyCounter {
     typealias Completion = (ServiceReply) -> Void
 
     let database: Database
-    /// Until when a count that a hand-over has spoilt is repeated.
-    let deadline: Instant
+    /// Until when a count that a hand-over has spoilt is repeated. Nil if an estimate will do, in which a shard that can't count has one key.
+    let deadline: Instant?
     let clock: RouterClock
     let shards: () -> [ShardDescription]
     /// The shards' ordinals, grouped so that keys move only from an earlier stage to a later one.
@@ -25,7 +25,7 @@ struct KeyCounter {
     func count() {
         let layout = shards()
         let stages = stages()
-        let sources = stages.dropLast().flatMap(\.self)
+        let sources = deadline == nil ? [] : stages.dropLast().flatMap(\.self)
         readDepartures(of: sources, in: layout) { before in
             count(stages[...], in: layout, adding: Array(repeating: 0, count: layout.count)) { numbers in
                 readDepartures(of: sources, in: layout) { $0 == before ? success(numbers) : retry() }
@@ -46,6 +46,7 @@ struct KeyCounter {
                 case .outcome(.integer(let number)) where number >= 0: numbers[ordinal] = number
                 case .outcome(.integers(let sizes)) where sizes.count == Database.count:
                     numbers[ordinal] = max(0, sizes[Int(database.number)] ?? 0)
+                case .keysElsewhere where deadline == nil: numbers[ordinal] = 1
                 case .keysElsewhere: return retry()
                 case .failed, .outcome(.failed): return failure(reply)
                 case .outcome: return failure(.failed(.unavailable("a shard's answer is no count")))
@@ -74,6 +75,7 @@ struct KeyCounter {
     }
 
     private func retry() {
-        if clock.now() < deadline { clock.runAfter(RouterClock.keyHandOverRetryDelay, count) } else { failure(.keysElsewhere) }
+        guard let deadline, clock.now() < deadline else { return failure(.keysElsewhere) }
+        clock.runAfter(RouterClock.keyHandOverRetryDelay, count)
     }
 }
