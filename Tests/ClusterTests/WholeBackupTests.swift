@@ -66,6 +66,10 @@ extension ClusterTests {
             cluster.expect(!FileManager.default.fileExists(atPath: backup), "something is left in \(backup)")
             let saved = try Program.run(words + ["--without-majority"], seconds: 90)
             cluster.expect(saved.ending == .exited(0) && saved.output.contains("shard2 has no leader"), "\(saved)")
+            let restore = ["restore", "--from", backup, "--node", "dc1", "--data"]
+            try cluster.decree(restore + [cluster.directory + "/first"], endsWith: 65)
+            try cluster.decree(restore + [cluster.directory + "/second", "--allow-missing-writes"])
+            try cluster.decree(["restore", "--from", backup, "--out", cluster.directory + "/copy"], endsWith: 65)
         }
     }
 }

@@ -67,7 +67,7 @@ package struct NodeRestore {
         let scratch: String = "\(directory)/\(UnfinishedRestoreMarker.scratchFolderName)"
         // What needs no whole file is refused before anything is made.
         _ = try plain.map { (path) throws(ExitFailure) in try RestorePlan(backup: path, cluster: cluster, node: node.id) }
-        var loss: ExitFailure?
+        var loss: ExitFailure? = plain.flatMap(source.loss(ofBackup:))
         try failing {
             // The lock creates the directory, and keeps nodes out of it meanwhile.
             let lock = try NodeDirectoryLock(directory: directory)

@@ -229,7 +229,7 @@ package struct RestoreSource {
                 loss: loss(in: incomplete))
         case .backup(let path):
             let (name, tables): (String, [String: String]) = try RestorePlan.checkedTables(of: path, report: report)
-            let incomplete = (try? BackupManifest.read(path))?.incomplete ?? []
+            let incomplete = Self.incompleteShards(ofBackup: path)
             return PastTables(clusterName: name, paths: tables, keys: nil, incomplete: incomplete, loss: loss(in: incomplete))
         case .followed(let generation):
             defer { withExtendedLifetime(generation.hold) {} }
@@ -275,6 +275,11 @@ package struct RestoreSource {
             salvages || (rewind.keys.ranges[name] ?? [.all]).contains { wantedKeys.mayMatch(from: $0.lower, before: $0.upper) }
         }
     }
+
+    /// The loss that a backup's own manifest admits.
+    func loss(ofBackup path: String) -> ExitFailure? { loss(in: Self.incompleteShards(ofBackup: path)) }
+
+    private static func incompleteShards(ofBackup path: String) -> [String] { (try? BackupManifest.read(path))?.incomplete ?? [] }
 
     private func loss(in shards: [String]) -> ExitFailure? {
         guard wantedKeys != nil, !shards.isEmpty else { return nil }
