@@ -42,6 +42,20 @@ extension ClusterTests {
             }
         }
 
+        @Test(.timeLimit(.minutes(4))) func aShardBeginsOnANodeWhoseLostReplicaWasMovedAway() async throws {
+            try await withCluster(try Cluster(nodeCount: 4, shards: "  low: { keys: ..m, nodes: [dc1, dc2, dc3] }")) { cluster in
+                let moved = "  low: { keys: ..m, nodes: [dc1, dc2, dc4] }"
+                try cluster.startAll()
+                cluster.insist("SET", "a", "1")
+                try cluster.loseDisk(of: cluster.nodes[2])
+                cluster.insist("GET", "a", at: 2)
+                try cluster.apply(shards: moved)
+                try cluster.succeed("replace", "--endpoint", "\(cluster.nodes[0].client)", "--node", "dc3")
+                try cluster.apply(shards: moved + "\n  high: { keys: m.., nodes: [dc3] }")
+                cluster.insist("SET", "visits", "1")
+            }
+        }
+
         @Test(.timeLimit(.minutes(4))) func aVolumeThatIsLateAfterARestoreIsNoticed() async throws {
             try await withCluster(try Cluster(shards: "  low: { keys: ..m }\n  high: { keys: m.., nodes: [dc3] }")) { cluster in
                 let backup = cluster.directory + "/backup"

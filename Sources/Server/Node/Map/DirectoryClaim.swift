@@ -17,6 +17,7 @@ struct DirectoryClaim: Sendable {
     let node: NodeDescription
     /// The cluster as of the first map that the node has read.
     let cluster: ClusterDescription
+    let presentCluster: @Sendable () async -> ClusterDescription
     let runtime: NodeRuntimeHandle
     let log: Logger
 
@@ -65,7 +66,7 @@ struct DirectoryClaim: Sendable {
         let recorded = try await table.directory(of: node.id)
         if recorded == own { return true }
         guard let status = try? await runtime.report().get().status else { return false }
-        let waiting = shardsWithoutKeys(in: status)
+        let waiting = shardsWithoutKeys(in: status, of: await presentCluster())
         if hasPast || waiting.isEmpty {
             try await table.setDirectory(own, of: node.id)
             return true
@@ -75,11 +76,13 @@ struct DirectoryClaim: Sendable {
         return try await table.claimDirectory(own, of: node.id) == own
     }
 
-    /// The node's shards that may yet begin empty. One that comes from a split waits for its keys instead.
-    private func shardsWithoutKeys(in status: StatusDocument) -> [ShardDescription] {
+    /// The node's shards that may yet begin empty. One that comes from a split waits for its keys instead, and one that has
+    /// left the node since its start no longer counts.
+    private func shardsWithoutKeys(in status: StatusDocument, of present: ClusterDescription) -> [ShardDescription] {
         let begun = status.shards.filter { $0.hasReplica && !Self.isOutsideGroup($0) && $0.rangeWaitMilliseconds == nil }
         let names = Set(begun.map(\.name))
-        return cluster.shards.filter { $0.source == nil && cluster.nodes(of: $0).contains(node.id) && !names.contains($0.name) }
+        let kept = Set(present.shards.filter { present.nodes(of: $0).contains(node.id) }.map(\.name)).subtracting(names)
+        return cluster.shards.filter { $0.source == nil && cluster.nodes(of: $0).contains(node.id) && kept.contains($0.name) }
     }
 
     private func mayHaveLostReplica(_ status: StatusDocument, _ waiting: [ShardDescription]) -> Bool {

@@ -46,7 +46,8 @@ actor MapFollower {
     var knowsMap: Bool { claiming != nil }
     var claim: DirectoryClaim {
         DirectoryClaim(
-            directory: configuration.directory, node: parts.node, cluster: configuration.cluster, runtime: runtime, log: parts.log)
+            directory: configuration.directory, node: parts.node, cluster: configuration.cluster,
+            presentCluster: { await self.configuration.cluster }, runtime: runtime, log: parts.log)
     }
     var epoch: Int { configuration.copy?.map.epoch ?? 0 }
 
