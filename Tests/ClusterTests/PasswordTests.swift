@@ -223,7 +223,7 @@ extension ClusterTests {
             try cluster.start(last, with: cluster.command(last, configuration: file))
             try #require(Deadline(60).wait { cluster.logText(of: last).contains("refuses all clients") })
             try cluster.writeConfiguration(shards: oneShard, settings: certified, to: file)
-            try #require(Deadline(60).wait { cluster.logText(of: last).contains("the users have been read again") })
+            try #require(Deadline(60).wait { cluster.logText(of: last).contains("no certificate until this node restarts") })
             try cluster.script("redis-cli --tls --cacert authority.pem -p \(last.client.port) GET k", says: "NOAUTH")
         }
     }

@@ -207,6 +207,9 @@ actor NodeUsers {
         do { try protections.record(files: files) } catch { log.error("\(Protections.unrecordedText): \(error)") }
         await useCurrent()
         log.notice("the users have been read again")
+        if needsClientCertificates, !passwordGuard.cluster.needsClientCertificates {
+            log.warning("clients need no certificate until this node restarts: restart it, or run decree apply")
+        }
         if changes.applied(to: files).locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }
         guard !changes.changedUserNames.isEmpty else { return }
         let names = changes.changedUserNames.prefix(8).joined(separator: ", ")
