@@ -432,6 +432,8 @@ extension ShardProcess: TimingPort {
     private func woke(_ number: UInt64) {
         guard number == wakeNumber, openServer != nil else { return }
         wakesAt = .distantFuture
+        // A timer is a reason for an iteration too, as for the retries of a leader that awaits its range. The check below bounds those.
+        idleIterations = 0
         if simulation.now - windowStart > .milliseconds(10) {
             windowStart = simulation.now
             windowWakes = 0
