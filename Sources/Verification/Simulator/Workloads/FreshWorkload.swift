@@ -41,6 +41,7 @@ final class FreshWorkload: NodeWorkload {
             }
         }
         for node in space.run.simulation.nodes { space.run.startClient(space.name) { [self] in try follow($0, at: node) } }
+        if space.run.simulation.formerLevel == nil { space.run.startClient(space.name) { [self] in try countDuringMoves($0) } }
     }
 
     // MARK: Changes
@@ -184,6 +185,20 @@ final class FreshWorkload: NodeWorkload {
             number * gauge.sign >= shown,
             "stale read: \(request.way) \(request.commands) gives \(number), and an earlier reply \(shown * gauge.sign)")
         if gauge.trustsReads { show(number * gauge.sign, of: gauge) }
+    }
+
+    /// No key of this database is deleted. So its count falls only if moving keys have counted twice, or now count nowhere.
+    private func countDuringMoves(_ program: Program) throws {
+        let connection = ClientConnection(program, database: WorkloadKind.countedDatabase)
+        _ = try connection.send(Request(["SET", space.newKey("k"), "1"]))
+        var highest = 0
+        while program.simulation.isUnderLoad {
+            if let count = try connection.send(Request(keyless: ["DBSIZE"])).value.number {
+                try program.expect(count >= highest, "counting: DBSIZE gives \(count), and an earlier reply \(highest)")
+                highest = count
+            }
+            try program.sleep(milliseconds: space.run.movingFamilies.isEmpty ? 100...200 : 1...10)
+        }
     }
 
     /// A backup ends there, so that slot has to cover every write that may have been acknowledged.
