@@ -22,7 +22,7 @@ extension ClusterTests {
             // One directory is one vote, however often it is named.
             let part = try cluster.restore([first, first].map(cluster.data), as: "part", [], endsWith: 65)
             cluster.expect(part.said.contains("all: WRITES MAY BE MISSING"), "\(part)")
-            let again = try cluster.restore([cluster.directory + "/part"], as: "again", [])
+            let again = try cluster.restore([cluster.directory + "/part"], as: "again", [], endsWith: 65)
             cluster.expect(again.said.contains("may lack the last acknowledged writes"), "\(again)")
 
             try cluster.start(third)
