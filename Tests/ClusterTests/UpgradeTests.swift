@@ -85,7 +85,7 @@ extension ClusterTests {
             let isCompacted = try Deadline(90).wait {
                 // Unlike SET, MSET takes a slot of its own in a pipeline.
                 _ = try client.lastReplies([Array(repeating: ["MSET", "key", "filler"], count: 200)])
-                return cluster.nodes.prefix(2).allSatisfy { cluster.status($0)?.shard("all")?.compactedUpTo ?? 0 > 10 }
+                return cluster.nodes.prefix(2).allSatisfy { cluster.status($0)?.shard("all")?.compactedUpTo ?? 0 > 1000 }
             }
             cluster.expect(isCompacted, "the logs are not compacted")
             let chosen = try #require(cluster.status(cluster.nodes[0])?.shard("all")?.chosenUpTo)
