@@ -36,6 +36,15 @@ package final class ChildProcess: Sendable {
         }
     }
 
+    /// Sends SIGSTOP, and waits until all threads have stopped. On a busy machine they may run on for milliseconds after the signal.
+    package func pause() {
+        signal(SIGSTOP)
+        _ = Deadline(30).wait(pollMilliseconds: 1) {
+            var state = siginfo_t()
+            return poll() != nil || waitid(P_PID, id_t(identifier), &state, WSTOPPED | WNOHANG | WNOWAIT) == 0 && state.si_signo == SIGCHLD
+        }
+    }
+
     /// Ends the process with `kill -9`, and waits until it is gone.
     @discardableResult
     package func killAndWait() -> Ending? {

@@ -141,7 +141,7 @@ final class Cluster: Sendable {
         }
     }
 
-    func pause(_ node: Node) { process(node)?.signal(SIGSTOP) }
+    func pause(_ node: Node) { process(node)?.pause() }
     func resume(_ node: Node) { process(node)?.signal(SIGCONT) }
 
     /// Sends `SIGTERM`, and returns how the process ended.

@@ -32,7 +32,7 @@ extension Cluster {
     fileprivate func duringRestore(_ options: String..., body: () -> Void) throws {
         let restore = try beginRestore(options)
         defer { restore.killAndWait() }
-        restore.signal(SIGSTOP)
+        restore.pause()
         body()
         restore.signal(SIGCONT)
         expect(restore.wait(seconds: 120) == .exited(0), "the restore fails: see restore.log")

@@ -278,7 +278,7 @@ extension ClusterTests {
                 defer { undo.killAndWait() }
                 cluster.expect(
                     Deadline(60).wait(pollMilliseconds: 1) { cluster.insist("EXISTS", "a10000") == .integer(1) }, "it writes nothing")
-                undo.signal(SIGSTOP)
+                undo.pause()
                 try cluster.pipeline("SET a29999 later;SET a29998 later;DEL a29998")
                 undo.signal(SIGCONT)
                 cluster.expect(undo.wait(seconds: 120) == .exited(65), "see undo.log")
@@ -303,7 +303,7 @@ extension ClusterTests {
                     [DecreeExecutable.path] + words + [cluster.followed], standardError: cluster.directory + "/undo.log")
                 defer { undo.killAndWait() }
                 let hasDraft = Deadline(60).wait(pollMilliseconds: 1) { !cluster.insist("KEYS", "*decree-restore*").items.isEmpty }
-                undo.signal(SIGSTOP)
+                undo.pause()
                 try #require(hasDraft)
                 try cluster.apply(shards: "  low: { keys: ..n }\n  high: { keys: n.., from: low }")
                 undo.signal(SIGCONT)

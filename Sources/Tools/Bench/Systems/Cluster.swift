@@ -108,7 +108,7 @@ final class Cluster {
 
     /// Stops a node's process while `body` runs. Its connections stay open.
     func freeze(_ node: Int, during body: () throws -> Void) rethrows {
-        processes[node]?.signal(SIGSTOP)
+        processes[node]?.pause()
         defer { processes[node]?.signal(SIGCONT) }
         try body()
     }
