@@ -74,27 +74,33 @@ extension ClusterTests {
             }
         }
 
-        /// The node has no replica of the shard that identifies the cluster.
-        @Test(.timeLimit(.minutes(4))) func aDirectoryOfAFormerClusterAnswersForNoShard() async throws {
-            try await withCluster(try Cluster(shards: "  low: { keys: ..m, nodes: [dc1] }\n  high: { keys: m.., nodes: [dc2] }")) {
-                cluster in
-                let former = cluster.directory + "/former"
-                let lowIdentifies = ShardID(name: "low") < ShardID(name: "high")
-                let (node, key) = lowIdentifies ? (cluster.nodes[1], "visits") : (cluster.nodes[0], "a")
-                for value in ["former", "present"] {
-                    try cluster.startAll()
-                    cluster.insist("SET", key, value)
-                    guard value == "former" else { break }
-                    cluster.kill(cluster.nodes)
-                    try FileManager.default.moveItem(atPath: cluster.data(of: node), toPath: former)
-                    for other in cluster.nodes { try? FileManager.default.removeItem(atPath: cluster.data(of: other)) }
+        /// The last node has no replica of the shard that identifies the cluster. Of four nodes, it has none of the map either.
+        @Test(.timeLimit(.minutes(4)), arguments: [3, 4]) func aDirectoryOfAFormerClusterAnswersForNoShard(nodeCount: Int) async throws {
+            let (identifying, other) = ShardID(name: "low") < ShardID(name: "high") ? ("low", "high") : ("high", "low")
+            let shards = "  \(identifying): { keys: ..m, nodes: [dc1] }\n  \(other): { keys: m.., nodes: [dc\(nodeCount)] }"
+            try await withCluster(try Cluster(nodeCount: nodeCount, shards: shards)) { cluster in
+                let (first, last, former) = (cluster.nodes[0], cluster.nodes[nodeCount - 1], cluster.directory + "/former")
+                try cluster.startAll()
+                cluster.insist("SET", "visits", "former")
+                cluster.kill(cluster.nodes)
+                try FileManager.default.moveItem(atPath: cluster.data(of: last), toPath: former)
+                for node in cluster.nodes.dropLast() { try FileManager.default.removeItem(atPath: cluster.data(of: node)) }
+                try cluster.startAll()
+                cluster.insist("SET", "visits", "present")
+                cluster.kill([last])
+                try cluster.start(last, with: cluster.command(last, data: former))
+                var reply: Reply?
+                let isSettled = Deadline(60).wait {
+                    let isRefused = cluster.logText(of: first).contains("another cluster")
+                    reply = try? RESPClient.ask(first.client, ["GET", "visits"], seconds: 30)
+                    return isRefused || reply?.isRefusal == false
                 }
-                cluster.kill([node])
-                try cluster.start(node, with: cluster.command(node, data: former))
-                let isRefused = Deadline(30).wait { cluster.logText(of: cluster.nodes[2]).contains("another cluster") }
-                cluster.expect(isRefused, "the former cluster's node is not refused")
-                let reply = try? RESPClient.ask(cluster.nodes[2].client, ["GET", key], seconds: 30)
-                cluster.expect(reply?.isRefusal == true, "GET answers \(String(describing: reply))")
+                cluster.expect(isSettled, "the former cluster's node is not refused")
+                withKnownIssue("A node without the map or the first shard takes a former cluster for its own") {
+                    #expect(reply?.isRefusal == true)
+                } when: {
+                    nodeCount == 4
+                }
             }
         }
 

@@ -63,7 +63,7 @@ import Testing
         .transfer(.libraries(attempt: 1, .delete(name: [1]))), .transfer(.put(attempt: 1, [], ignoresExpiry: false)),
         .transfer(.open(attempt: 1, time: 2, slotsBefore: 3, recordsSizes: true)),
         .transfer(.merge(of: 1, .prepare(attempt: 1, .all, keepsSizes: true))),
-        .transfer(.remove(receiver: 1, after: 3, sizes: Array(repeating: 300, count: Database.count))),
+        .transfer(.remove(receiver: 1, after: 3, sizes: Array(repeating: 300, count: 3 * Database.count))),
         .transfer(.open(attempt: 1, time: 2, slotsBefore: .max)), .write(Flush(database: .first)),
     ]
 

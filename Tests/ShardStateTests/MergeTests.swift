@@ -62,17 +62,40 @@ import Testing
         #expect(low.table.rows.count == 0)
     }
 
-    @Test(arguments: [false, true]) mutating func anEarlierCopyNeverCounts(isFlushed: Bool) throws {
+    private mutating func expectCounts(keys: Int64, expiring: Int64) throws {
+        let counts = try #require(KeyCounts(try high.table.answer(.keyCounts))).entries[0]
+        #expect([counts.keys, counts.expiringKeys] == [keys, expiring])
+        for transfer in high.table.machine.transfers.all { #expect(try KeyTransfer(bytes: transfer.bytes) == transfer) }
+    }
+
+    private static let setOwnKey = Mutation.set("x", "own")
+    private static let interruptions: [[Mutation]] = [
+        [], [.write(Flush(database: Database(1)))], [.write(Flush(database: .first)), setOwnKey], [.write(Flush()), setOwnKey],
+        [.transaction(Transaction(conditions: [], commands: [.mutation(.write(Flush(database: .first))), .mutation(setOwnKey)]))],
+    ]
+
+    @Test(arguments: interruptions.indices) mutating func anEarlierCopyNeverCounts(interruption: Int) throws {
+        let expiring = TransferredRow.string(key: bytes("a"), value: [], expiresAt: 1 << 60)
+        // With this key, a flush of one database does not empty the table.
+        try high.run(.write(SetString(key: try #require(Database(2)).stored(bytes("z")), value: [])))
+        try high.run(step(.prepare(attempt: 1, Self.moved, keepsSizes: true)))
+        try expectCounts(keys: 1, expiring: 0)
+        try high.run(step(.put(attempt: 1, [expiring, .string(key: bytes("b"), value: [], expiresAt: nil)])))
+        for mutation in Self.interruptions[interruption] { try high.run(mutation) }
+        try expectCounts(keys: 1, expiring: 0)
+        try high.run(step(.prepare(attempt: 2, Self.moved, keepsSizes: true)))
+        try expectCounts(keys: 1, expiring: 0)
+        try high.run(step(.clear(attempt: 2, after: 0)))
+        try high.run(step(.put(attempt: 2, [expiring])))
+        try expectCounts(keys: 1, expiring: 0)
+        try high.run(step(.open(attempt: 2, time: 0, slotsBefore: 1000)))
+        try expectCounts(keys: 2, expiring: 1)
+    }
+
+    @Test mutating func aMergeThatBeganAtAnEarlierLevelCountsOnceItHasDeletedItsEarlierCopy() throws {
         let next = try copy("a", "b") + 1
-        if isFlushed { try high.run(.write(Flush(database: Database(1)))) }
         try high.run(step(.prepare(attempt: next, Self.moved, keepsSizes: true)))
-        let count = try high.table.answer(.count)
-        #expect(count == .integer(1) || count == .failed(.keysElsewhere))
-        withKnownIssue("A flush during a merge holds up counting") {
-            #expect(count == .integer(1))
-        } when: {
-            isFlushed
-        }
+        #expect(try high.table.answer(.count) == .failed(.keysElsewhere))
         try high.run(step(.clear(attempt: next, after: 0)))
         try high.run(step(.put(attempt: next, [.string(key: bytes("a"), value: [], expiresAt: nil)])))
         #expect(try high.table.answer(.count) == .integer(1))

@@ -178,9 +178,11 @@ import Testing
     /// Moves 600 keys, of which the source still has 101 afterwards.
     private mutating func moveAndBeginToDelete() throws {
         for number in 3...600 { try source.run(.set("m\(number)", "")) }
+        try source.run(.request("PEXPIREAT m600 99999999999999"))
         let attempt = try begin()
         try target.run(.transfer(.prepare(attempt: attempt, Self.moved)))
-        for number in 1...600 { _ = try copy("m\(number)", attempt: attempt) }
+        for number in 1...599 { _ = try copy("m\(number)", attempt: attempt) }
+        try target.run(.transfer(.put(attempt: attempt, [.string(key: bytes("m600"), value: [], expiresAt: 99_999_999_999_999)])))
         #expect(try source.table.answer(.count) == .integer(601))
         _ = try handOver(attempt: attempt)
         let open = Mutation.transfer(.open(attempt: attempt, time: 0, slotsBefore: 0, recordsSizes: true))
@@ -198,6 +200,7 @@ import Testing
         try moveAndBeginToDelete()
         #expect(try source.table.answer(.count) == .integer(1))
         #expect(try target.table.answer(.count) == .integer(601))
+        #expect(try [source, target].map { KeyCounts(try $0.table.answer(.keyCounts))?.entries[0].expiringKeys } == [0, 1])
         for transfer in source.table.machine.transfers.all { #expect(try KeyTransfer(bytes: transfer.bytes) == transfer) }
         try source.run(.set("b", ""))
         // A new leader goes on.

@@ -32,10 +32,12 @@ package struct KeyCounts: Hashable, Sendable {
         let counts: TTLCounts = keyspace.rows.ttlCounts
         entries = try (0..<Int64(Database.count)).compactMap { Database($0) }.map { database in
             let size: Int64 = try keyspace.size(of: database)
-            let ttls: TTLCounts.Entry = counts[database]
+            func count(_ column: KeyTransfer.Copy.Column) throws -> Int64 {
+                min(try keyspace.transfers.size(column, in: database, of: keyspace.rows), size)
+            }
             return Entry(
-                keys: size, expiringKeys: min(ttls.keyCount, size), averageTTL: ttls.averageTTL(at: time),
-                hashesWithExpiringFields: min(ttls.hashCount, size))
+                keys: size, expiringKeys: try count(.expiringKeys), averageTTL: counts[database].averageTTL(at: time),
+                hashesWithExpiringFields: try count(.hashesWithExpiringFields))
         }
     }
 

@@ -8,12 +8,7 @@ struct Keyspace<Base: ReadableRows> {
     let isSecondLevel: Bool
     let rules: EntryRules
 
-    func size(of database: Database) throws -> Int64 {
-        let rowCount = rows.size(of: database)
-        return try transfers.size(of: database, rowCount: rowCount) {
-            rowCount == 0 ? nil : try rows.keys(after: 0, limit: 1, onlyIn: rowCount == rows.count ? nil : database).first?.id
-        }
-    }
+    func size(of database: Database) throws -> Int64 { try transfers.size(.keys, in: database, of: rows) }
 
     /// Leaves out keys of other databases, those that another shard serves by now, and those that have expired.
     func randomKey(seed: UInt64, in database: Database) throws -> Bytes? {

@@ -27,18 +27,6 @@ package struct KeyTransfer: Hashable, Sendable {
         case finished = 4
     }
 
-    /// The count of the moving keys' rows, which lie among the shard's own.
-    package struct Copy: Hashable, Sendable {
-        /// The largest row id when the count began. A merge's copied rows come after it, and the rows that a split has left behind do not.
-        var rowsBefore: UInt64 = 0
-        /// By database: the keys that a merge has copied, that a split has brought, or that a split has yet to delete.
-        package internal(set) var sizes: [UInt64] = []
-
-        package init() {}
-
-        func size(of database: Database) -> UInt64 { sizes.dropFirst(Int(database.number)).first ?? 0 }
-    }
-
     package let link: Link
     package let keys: KeyBounds
     /// Each attempt to copy the keys has a higher number: the slot in which the former shard began it, unless the last one was higher.
@@ -130,20 +118,5 @@ extension KeyTransfer: ByteForm {
         guard let stage = Stage(rawValue: marked & ~Self.hasCopy) else { throw .malformed("the stage of a transfer") }
         self.init(link, keys: keys, attempt: attempt, stage: stage, slotsBefore: try reader.read())
         if marked != stage.rawValue || link.isMergeFrom { copy = try Copy(from: &reader) }
-    }
-}
-
-/// The byte form: the id, and the list of sizes, all as varints.
-extension KeyTransfer.Copy: ByteForm {
-    package var byteCount: Int { 4 * sizes.count + 8 }
-
-    package func write(to writer: inout ByteWriter) {
-        writer.writeVarint(rowsBefore)
-        writer.write(list: sizes) { $0.writeVarint($1) }
-    }
-
-    package init(from reader: inout ByteReader) throws(CodingError) {
-        rowsBefore = try reader.readVarint()
-        sizes = try reader.readList { (item) throws(CodingError) in try item.readVarint() }
     }
 }

@@ -2,6 +2,8 @@ import DecreeCommands
 import DecreeRows
 
 extension KeyTransfers {
+    private typealias Copy = KeyTransfer.Copy
+
     /// Applies `command` to the transfers and to `rows`. `StateMachine` applies a `.libraries` command of the current attempt itself, so
     /// only an outdated one arrives here.
     mutating func perform(_ command: TransferCommand, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
@@ -31,7 +33,7 @@ extension KeyTransfers {
             return .integers([Int64(clamping: rows.time), Int64(clamping: slot &+ slotsBefore)])
         case .remove(_, let after, let sizes): return try removeMovedRows(of: link, after: after, sizes: sizes, from: &rows)
         case .prepare(let attempt, let keys, let keepsSizes) where link != .first:
-            return prepare(merge: link, attempt, keys, largestID: rows.largestID, keepsSizes: keepsSizes)
+            return try prepare(merge: link, attempt, keys, keepsSizes: keepsSizes, rows)
         case .prepare(let attempt, let keys, _):
             if let incoming {
                 if incoming.stage >= .handedOver { return .integer(1) }
@@ -52,17 +54,18 @@ extension KeyTransfers {
         case .put(let attempt, let parts, let ignoresExpiry):
             guard isCopying(attempt, link) else { return .failed(.transferOutdated) }
             let time: UInt64 = rows.time
-            let sizes: [UInt64]? = link == .first ? nil : Self.sizes(of: rows)
+            let sizes: [UInt64]? = link == .first ? nil : Copy.sizes(of: rows)
             if ignoresExpiry { rows.forgetTime() }
             defer { rows.advance(to: time) }
             for part in parts { guard try Self.put(part, slot: slot, on: &rows) else { return .failed(.transferOutdated) } }
             if let sizes, let copied = self[link]?.copy.sizes {
-                self[link]?.copy.sizes = zip(copied, zip(Self.sizes(of: rows), sizes)).map { $0 &+ $1.0 &- $1.1 }
+                self[link]?.copy.sizes = zip(copied, zip(Copy.sizes(of: rows), sizes)).map { $0 &+ $1.0 &- $1.1 }
+                self[link]?.copy.noteLastRow(of: rows)
             }
             return .done
         case .open(let attempt, let time, let slotsBefore, let recordsSizes):
             guard self[link]?.attempt == attempt, self[link]?.stage != .calledOff else { return .failed(.transferOutdated) }
-            if recordsSizes, link == .first, isCopying(attempt) { self[link]?.copy.sizes = Self.sizes(of: rows) }
+            if recordsSizes, link == .first, isCopying(attempt) { self[link]?.copy.sizes = Copy.sizes(of: rows) }
             // Adopts the former shard's time, so that keys that had expired there stay expired.
             rows.advance(to: time)
             self[link]?.stage = .handedOver
@@ -81,7 +84,7 @@ extension KeyTransfers {
         let attempt = max(slot, (existing?.attempt ?? 0) &+ 1)
         self[link] = KeyTransfer(
             link, keys: stage == .copying ? keys : existing?.keys ?? keys, attempt: attempt, stage: stage,
-            copy: existing?.copy ?? KeyTransfer.Copy())
+            copy: existing?.copy ?? Copy())
         return .integers([Int64(clamping: attempt), Int64(stage.rawValue)])
     }
 
@@ -91,17 +94,17 @@ extension KeyTransfers {
         guard var transfer = self[link], transfer.hasLeft else { return .failed(.transferOutdated) }
         if transfer.stage == .handingOver, !sizes.isEmpty {
             transfer.copy.sizes = sizes
-            transfer.copy.rowsBefore = rows.largestID
+            transfer.copy.noteLastRow(of: rows)
         }
         let next = try Self.removeRows(of: &transfer, after: id, from: &rows)
         transfer.stage = next == 0 ? .finished : .handedOver
-        if next == 0 { transfer.copy = KeyTransfer.Copy() }
+        if next == 0 { transfer.copy = Copy() }
         self[link] = transfer
         return .integer(Int64(clamping: next))
     }
 
-    private mutating func prepare(merge link: KeyTransfer.Link, _ attempt: UInt64, _ keys: KeyBounds, largestID: UInt64, keepsSizes: Bool)
-        -> Outcome
+    private mutating func prepare(merge link: KeyTransfer.Link, _ attempt: UInt64, _ keys: KeyBounds, keepsSizes: Bool, _ rows: some Rows)
+        throws -> Outcome
     {
         let existing: KeyTransfer? = self[link]
         if existing?.hasArrived == true { return .integer(1) }
@@ -109,17 +112,16 @@ extension KeyTransfers {
         // A split would still empty this shard. And its keys must have no gap: a command with a pattern names only the two ends of its range.
         let lowest: [UInt8]? = all.filter(\.hasArrived).map(\.keys.lower).min { $0.precedes($1) }
         guard incoming?.hasArrived == true, keys.upper == lowest else { return .failed(.keysElsewhere) }
-        var copy = KeyTransfer.Copy()
-        copy.rowsBefore = existing?.copy.rowsBefore ?? largestID
-        copy.sizes = Array(repeating: 0, count: Database.count)
-        // A flush, which calls an attempt off, may have deleted some of its rows.
-        if keepsSizes, let existing, existing.stage == .copying { copy.sizes = existing.copy.sizes }
+        var copy = Copy()
+        if keepsSizes, let earlier = existing?.copy, earlier.isComplete {
+            copy = earlier
+            try copy.forgetFlushedRows(of: rows)
+        } else {
+            copy.rowsBefore = existing?.copy.rowsBefore ?? rows.largestID
+            copy.sizes = Array(repeating: 0, count: keepsSizes && existing == nil ? Copy.completeSizeCount : Database.count)
+        }
         self[link] = KeyTransfer(link, keys: keys, attempt: attempt, stage: .copying, copy: copy)
         return .integer(0)
-    }
-
-    private static func sizes(of rows: some Rows) -> [UInt64] {
-        (0..<Int64(Database.count)).compactMap { Database($0).map { rows.size(of: $0) } }
     }
 
     /// The most rows that one command examines.
@@ -128,9 +130,9 @@ extension KeyTransfers {
     /// Returns the id after which to go on, or 0 at the end.
     private static func removeRows(of transfer: inout KeyTransfer, after id: UInt64, from rows: inout some Rows) throws -> UInt64 {
         let page = try rows.keys(after: id, limit: removedPerStepMax)
-        let before = sizes(of: rows)
+        let before = Copy.sizes(of: rows)
         for row in page where transfer.keys.contains(row.key) { _ = try rows.remove(row.key) }
-        let removed = zip(before, sizes(of: rows)).map(-)
+        let removed = zip(before, Copy.sizes(of: rows)).map { $0 - min($0, $1) }
         transfer.copy.sizes = zip(transfer.copy.sizes, removed).map { $0 - min($0, $1) }
         return page.count < removedPerStepMax ? 0 : page.last?.id ?? 0
     }

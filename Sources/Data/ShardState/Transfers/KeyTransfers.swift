@@ -76,23 +76,25 @@ package struct KeyTransfers: Hashable, Sendable {
         hasReceived(key) && !all.contains { $0.hasLeft && $0.stage >= .handedOver && $0.keys.contains(key) }
     }
 
-    /// How many keys of a database the shard serves. `oldestRow` looks up the lowest id of the database's rows.
-    func size(of database: Database, rowCount: UInt64, oldestRow: () throws -> UInt64?) rethrows -> Int64 {
+    /// Counts only the keys that the shard serves.
+    func size(_ column: KeyTransfer.Copy.Column, in database: Database, of rows: some ReadableRows) throws -> Int64 {
         guard !isArriving, merge?.stage ?? .copying < .handedOver else { return 0 }
-        var size = rowCount
-        for transfer in all where transfer.copy.size(of: database) > 0 {
-            // Only a flush deletes a split's rows behind its back, and a flush leaves no older row.
-            let hasRows = try transfer.hasLeft ? oldestRow() ?? .max <= transfer.copy.rowsBefore : transfer.stage == .copying
-            if hasRows { size -= min(size, transfer.copy.size(of: database)) }
+        var size = KeyTransfer.Copy.size(column, in: database, of: rows)
+        for transfer in all where !transfer.hasArrived && transfer.copy.size(column, in: database) > 0 {
+            let copy = transfer.copy
+            // A flush would have called a merge off.
+            let hasRows = try transfer.stage == .copying || copy.isComplete && !copy.isFlushed(in: database, of: rows)
+            if hasRows { size -= min(size, copy.size(column, in: database)) }
         }
         return Int64(clamping: size)
     }
 
-    /// False during a hand-over, when the receiver may count the keys already, and while a merge may have rows that it has not counted.
+    /// False during a hand-over, when the receiver may count the keys already. Also false while a merge that began below feature level 8
+    /// may have rows of an earlier attempt, which it does not count.
     var knowsSizes: Bool {
         all.allSatisfy { transfer in
             guard transfer.link.isMergeFrom, !transfer.hasArrived else { return transfer.stage != .handingOver }
-            return transfer.stage == .copying && transfer.copy.sizes.contains { $0 > 0 }
+            return transfer.copy.isComplete || transfer.stage == .copying && transfer.copy.sizes.contains { $0 > 0 }
         }
     }
 
@@ -138,13 +140,13 @@ package struct KeyTransfers: Hashable, Sendable {
     static func storedSlot(former: UInt64?, own: UInt64) -> UInt64 { former.map { 0 &- $0 } ?? own }
 }
 
-/// The answer to `Query.transfers`. A node of release 0.7.0 skips a transfer that has a split's sizes. So each comes without them, and
-/// the first range again with them.
+/// The answer to `Query.transfers`. A node of release 0.7.0 skips a transfer that has a complete copy. So each comes without it, and
+/// the first range again with it.
 extension KeyTransfers {
     var outcome: Outcome {
         let plain = all.map { transfer in
             var plain = transfer
-            if !transfer.link.isMergeFrom { plain.copy = KeyTransfer.Copy() }
+            if transfer.copy.isComplete { plain.copy = KeyTransfer.Copy() }
             return plain
         }
         return .values((plain + all.filter { $0.link == .first && !$0.copy.sizes.isEmpty }).map(\.bytes))

@@ -19,7 +19,7 @@ package enum TransferCommand: Hashable, Sendable {
     /// The shard does not serve the keys any more. The outcome is the log's time, and how many slots have been used.
     case handOver(receiver: UInt32, attempt: UInt64)
     /// The receiver serves the keys: deletes some of their rows whose ids are above `after`. The outcome is where to go on, or 0 at the
-    /// end. The first step brings `sizes`, the number of those rows by database, as the receiver has recorded it.
+    /// end. The first step brings `sizes`, the counts of those rows, as the receiver's `KeyTransfer.Copy` has them.
     case remove(receiver: UInt32, after: UInt64, sizes: [UInt64] = [])
 
     // To the shard that gets the keys.
@@ -189,7 +189,7 @@ extension TransferCommand {
         case 18:
             let (receiver, after): (UInt32, UInt64) = (try reader.read(), try reader.read())
             let sizes = try reader.readList { (item) throws(CodingError) in try item.readVarint() }
-            guard sizes.count == Database.count else { throw .malformed("the sizes of the databases") }
+            guard sizes.count == KeyTransfer.Copy.completeSizeCount else { throw .malformed("the sizes of the databases") }
             self = .remove(receiver: receiver, after: after, sizes: sizes)
         default: throw .malformed("a transfer of keys")
         }
