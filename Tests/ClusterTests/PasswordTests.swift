@@ -228,6 +228,23 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func statusFailsWhileCertificatesAwaitARestart() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: "tls: .")) { cluster in
+            try cluster.succeed("certificates", "--config", cluster.configuration, "--out", cluster.directory)
+            try cluster.start(cluster.nodes[0])
+            let endpoint = ["--endpoint", "\(cluster.nodes[0].client)", "--tls", cluster.directory + "/authority.pem"]
+            let check = [DecreeExecutable.path, "status", "--check"] + endpoint
+            let isHealthy = Deadline(60).wait { (try? Program.run(check))?.ending == .exited(0) }
+            try #require(isHealthy)
+            try cluster.writeConfiguration(shards: oneShard, settings: "tls: { certificates: ., clients: certified }")
+            let isReported = Deadline(60).wait {
+                guard let run = try? Program.run(check) else { return false }
+                return run.ending != .exited(0) && run.output.contains("no certificate until this node restarts")
+            }
+            cluster.expect(isReported, "the status does not say that the node is open")
+        }
+    }
+
     @Test(.timeLimit(.minutes(3))) func aUserLeavesWithTheFilesWhileANodeIsDown() async throws {
         let users = "users: |\n  user default on >sesame ~* &* +@all\n"
         try await withCluster(try Cluster(shards: oneShard, settings: users)) { cluster in

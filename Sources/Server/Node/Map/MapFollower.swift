@@ -66,6 +66,7 @@ actor MapFollower {
             case .called(let caller):
                 if !isOver { await called(by: caller) }
             case .usersChanged:
+                await show()
                 // A node that joins would otherwise get former passwords, or none.
                 guard !isOver, let file = try? ParsedFile(path: configuration.path) else { break }
                 await runtime.show(fileText: file.publicText(with: configuration.rows))
@@ -258,7 +259,8 @@ actor MapFollower {
     }
 
     private func show() async {
-        let difference = failure ?? (hasNewSettings ? "it has to start again for its new settings" : edits)
+        let certificates = await users.awaitsCertificates ? NodeUsers.awaitedCertificatesText : nil
+        let difference = failure ?? certificates ?? (hasNewSettings ? "it has to start again for its new settings" : edits)
         let map = StatusDocument.Map(
             epoch: epoch, change: configuration.copy?.map.change, difference: difference, isRecovered: configuration.copy?.isRecovered)
         if map != shown { await runtime.show(map, removed: configuration.copy?.map.rows.removedNodes ?? [:]) }

@@ -31,7 +31,10 @@ actor NodeUsers {
     private var awaitsProtection: Bool
     private var lacksCopy: Bool
     private var wasLockedOut: Bool = false
+    /// The files ask for clients' certificates, and the node has started without that.
+    private(set) var awaitsCertificates: Bool = false
 
+    static let awaitedCertificatesText: String = "clients need no certificate until this node restarts: restart it, or run decree apply"
     /// Other nodes' requests may come in between.
     private static let attemptsMax: Int = 20
     /// After this time, an open cluster serves without its map.
@@ -207,9 +210,8 @@ actor NodeUsers {
         do { try protections.record(files: files) } catch { log.error("\(Protections.unrecordedText): \(error)") }
         await useCurrent()
         log.notice("the users have been read again")
-        if needsClientCertificates, !passwordGuard.cluster.needsClientCertificates {
-            log.warning("clients need no certificate until this node restarts: restart it, or run decree apply")
-        }
+        awaitsCertificates = needsClientCertificates && !passwordGuard.cluster.needsClientCertificates
+        if awaitsCertificates { log.warning("\(Self.awaitedCertificatesText)") }
         if changes.applied(to: files).locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }
         guard !changes.changedUserNames.isEmpty else { return }
         let names = changes.changedUserNames.prefix(8).joined(separator: ", ")
