@@ -29,6 +29,22 @@ extension ClusterTests {
             }
         }
 
+        @Test(.timeLimit(.minutes(3))) func restoreToAnInstantFailsIfAClockHidesWrites() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+                try cluster.startAll()
+                cluster.insist("SET", "early", "1")
+                cluster.kill(cluster.nodes)
+                try cluster.startAhead()
+                cluster.insist("SET", "stamped-too-late", "1")
+                cluster.kill(cluster.nodes)
+                let source = ["--from", cluster.data(of: cluster.nodes[0]), "--config", cluster.configuration]
+                let restore = ["restore", "--until", "0s ago", "--out", cluster.directory + "/out"] + source
+                let said = try cluster.decree(restore, endsWith: 78)
+                cluster.expect(said.contains("name a command with --before"), said)
+                _ = try cluster.decree(restore + ["--allow-missing-writes"], endsWith: 0)
+            }
+        }
+
         @Test(.timeLimit(.minutes(3)))
         func aGenerationOfTheFutureHidesNoLaterOne() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in

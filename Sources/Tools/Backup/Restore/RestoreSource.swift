@@ -207,7 +207,13 @@ package struct RestoreSource {
             if !rewind.isWhole {
                 report("a transaction across shards is only in some of its shards: the log of another one ends before it")
             }
-            try requirePoint(rewind, incomplete: incomplete, isOfNodes: nodes != nil)
+            let advice = nodes != nil ? "give a majority of the nodes as --from" : "wait for the backup"
+            try requirePoint(rewind, incomplete: incomplete, advice: advice)
+            if case .until = point {
+                let misdated = try used.filter { try Self.mayBeStampedTooLate(Slot(rewind.cut[$0.name] ?? 0).next, in: $0) }.map(\.name)
+                try requirePoint(rewind, incomplete: Set(misdated), advice: "name a command with --before")
+                incomplete.formUnion(misdated)
+            }
             incomplete.formUnion(try shardsInDoubt(rewind.doubts, report))
             let paths = Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }
             try found.lines(for: paths).forEach(report)
@@ -256,10 +262,9 @@ package struct RestoreSource {
     }
 
     /// Throws if a required key may have been written between the end of its log and the point. It would get a value that was outdated by then.
-    private func requirePoint(_ rewind: Rewind, incomplete: Set<String>, isOfNodes: Bool) throws(ExitFailure) {
+    private func requirePoint(_ rewind: Rewind, incomplete: Set<String>, advice: String) throws(ExitFailure) {
         let short = shardsLackingWrites(rewind, incomplete: incomplete)
         guard point != .end, requiredKeys != nil, !short.isEmpty else { return }
-        let advice = isOfNodes ? "give a majority of the nodes as --from" : "wait for the backup"
         throw .configuration(
             "nothing has changed: the source is not known to reach that instant in \(NameList.text(short)), so keys may be older than they "
                 + "were then: \(advice), or accept that with --allow-missing-writes")
@@ -339,26 +344,31 @@ package struct RestoreSource {
     }
 
     private func describeWrongClocks(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
-        func row(_ slot: Slot) throws(StorageError) -> SlottedEntry? {
-            try shard.log.entry(at: slot).map { SlottedEntry(slot: slot, entry: $0) }
-        }
         if let correction = shard.times.stampCorrection(of: cut) {
             report(
                 "\(shard.name): a leader's clock was ahead, so the slots from \(correction.correctedSlots.lowerBound) on may be later than that"
             )
         }
-        if let last = try row(cut), shard.times.estimatedUnixMilliseconds(of: last) != last.entry.stamp.rawValue,
+        if let last = try Self.row(cut, in: shard), shard.times.estimatedUnixMilliseconds(of: last) != last.entry.stamp.rawValue,
             shard.times.stampCorrection(of: cut) == nil
         {
             report("\(shard.name): the clocks have gone back, so slot \(cut) and some before it may be later than that")
         }
-        guard let next = try row(cut.next) else { return }
-        let now = UInt64(Date().timeIntervalSince1970 * 1000)
-        if shard.times.latestPossibleWriteTime(of: next) != nil
-            || shard.times.estimatedUnixMilliseconds(of: next) > now + EntryWriteTimes.clockSkewMillisecondsMax
-        {
+        if try Self.mayBeStampedTooLate(cut.next, in: shard) {
             report("\(shard.name): WRITES MAY BE MISSING: a leader's clock may have been ahead at slot \(cut.next); if so, use --before")
         }
+    }
+
+    /// Whether the entry's timestamp lies in the future, or after those of later entries. It may then be from before the instant.
+    private static func mayBeStampedTooLate(_ slot: Slot, in shard: LoggedShard) throws(StorageError) -> Bool {
+        guard let row = try row(slot, in: shard) else { return false }
+        let now = UInt64(Date().timeIntervalSince1970 * 1000)
+        return shard.times.latestPossibleWriteTime(of: row) != nil
+            || shard.times.estimatedUnixMilliseconds(of: row) > now + EntryWriteTimes.clockSkewMillisecondsMax
+    }
+
+    private static func row(_ slot: Slot, in shard: LoggedShard) throws(StorageError) -> SlottedEntry? {
+        try shard.log.entry(at: slot).map { SlottedEntry(slot: slot, entry: $0) }
     }
 
     private func describe(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
