@@ -107,6 +107,20 @@ private struct PipelinedShard {
         #expect(Set(shard.late.map(\.outcome)) == [.transaction([.failed(.undecided), .integer(1)]), .integer(1)])
     }
 
+    @Test func keysCountAfterAFlushThatHasWaitedSinceAHandOver() throws {
+        var shard = try PipelinedShard()
+        for number in 1...600 { try shard.apply(.request("SET m\(number) moves")) }
+        try shard.apply(.transfer(.begin(receiver: 2, KeyBounds(lower: bytes("m"), upper: nil))))
+        let attempt = shard.table.appliedUpTo
+        try shard.send(.request("INCR k"))
+        try shard.apply(.transfer(.handOver(receiver: 2, attempt: attempt)))
+        #expect(try shard.send(.write(Flush())) == deferred)
+        try shard.apply(.transfer(.remove(receiver: 2, after: 0, sizes: [600] + Array(repeating: 0, count: 3 * Database.count - 1))))
+        try shard.apply(.twoPhase(.abort(transaction)))
+        try shard.apply(.request("SET a stays"))
+        #expect(try shard.table.answer(.count) == .integer(1))
+    }
+
     @Test func noCommandIsCancelledBeforeItsPredecessor() throws {
         var shard = try PipelinedShard()
         try shard.send(.request("INCR k"))

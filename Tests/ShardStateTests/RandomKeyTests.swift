@@ -53,38 +53,12 @@ import Testing
 
     @Test func theCostDoesNotGrowWithTheTable() throws {
         for shape in Self.shapes {
-            let counting = CountingRows(rows: rows(where: shape.standing))
+            let counting = CountingRows(rows(where: shape.standing))
             for seed: UInt64 in 0..<50 {
-                counting.looked = 0
+                counting.listedKeyCount = 0
                 _ = try StateMachine().answer(.randomKey(seed: seed), from: counting)
-                #expect(counting.looked <= 200, "\(shape.name)")
+                #expect(counting.listedKeyCount <= 200, "\(shape.name)")
             }
         }
-    }
-}
-
-/// Counts the rows that are read, and the reads that find none.
-private final class CountingRows: StringRows {
-    private let rows: MemoryRows
-    var looked = 0
-
-    init(rows: MemoryRows) { self.rows = rows }
-
-    var count: UInt64 { rows.count }
-    var largestID: UInt64 { rows.largestID }
-
-    func value(of key: [UInt8]) throws -> [UInt8]? { try rows.value(of: key) }
-    func length(of key: [UInt8]) throws -> Int? { try rows.length(of: key) }
-    func state(of key: [UInt8]) -> KeyState? { rows.state(of: key) }
-    func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) {}
-    func removeAll() {}
-    var time: UInt64 { rows.time }
-    func advance(to time: UInt64) {}
-    func remove(_ key: [UInt8]) -> Bool { false }
-
-    func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: [UInt8])] {
-        let found = rows.keys(after: id, limit: limit)
-        looked += max(found.count, 1)
-        return found
     }
 }

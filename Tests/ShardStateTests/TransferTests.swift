@@ -210,6 +210,19 @@ import Testing
         #expect(try source.table.answer(.count) == .integer(2))
     }
 
+    @Test mutating func countingDoesNotScanOtherDatabases() throws {
+        source = try Shard()
+        let other = try #require(Database(1))
+        for number in 1...1000 { try source.run(.write(SetString(key: other.stored(bytes("a\(number)")), value: []))) }
+        try source.run(.set("m1", "moves"))
+        _ = try handOver(attempt: try begin())
+        try source.run(
+            .transfer(.remove(receiver: Self.receiver, after: 0, sizes: [1] + Array(repeating: 0, count: 3 * Database.count - 1))))
+        let rows = CountingRows(source.table.rows)
+        #expect(try source.table.machine.answer(.count, from: rows, at: 0) == .integer(0))
+        #expect(rows.listedKeyCount == 0)
+    }
+
     @Test(arguments: [nil, Database.first]) mutating func keysCountAfterAFlushThatHasDeletedTheMovedRows(database: Database?) throws {
         try moveAndBeginToDelete()
         try source.run(.write(Flush(database: database)))

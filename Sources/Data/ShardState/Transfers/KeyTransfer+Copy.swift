@@ -15,7 +15,7 @@ extension KeyTransfer {
         /// The rows that a merge has copied, that a split has brought, or that a split has yet to delete: one column after the other, each
         /// by database. A merge that began below feature level 8 has only the first column.
         package internal(set) var sizes: [UInt64] = []
-        /// No counted row has a higher id. Only a complete copy keeps it.
+        /// The largest row id when `sizes` was last known to be right. Only a complete copy keeps it.
         private(set) var lastRow: UInt64 = 0
 
         static let completeSizeCount: Int = Column.allCases.count * Database.count
@@ -31,17 +31,21 @@ extension KeyTransfer {
         mutating func noteLastRow(of rows: some ReadableRows) { if isComplete { lastRow = rows.largestID } }
 
         /// Only a flush deletes counted rows without changing `sizes`. It leaves no older row in its database, and ids are never used again.
+        /// This reads only the rows since `lastRow`: the first database has no index, so its oldest row may lie behind all others.
         func isFlushed(in database: Database, of rows: some ReadableRows) throws -> Bool {
             let rowCount = rows.size(of: database)
             guard rowCount > 0 else { return true }
-            let oldest = try rows.keys(after: 0, limit: 1, onlyIn: rowCount == rows.count ? nil : database).first
-            return oldest?.id ?? .max > lastRow
+            guard rowCount <= rows.largestID - min(lastRow, rows.largestID) else { return false }
+            return try rows.keys(after: lastRow, limit: Int(rowCount), onlyIn: database).count == rowCount
         }
 
+        /// Each step of a transfer calls this, which keeps `isFlushed` cheap.
         mutating func forgetFlushedRows(of rows: some ReadableRows) throws {
+            guard isComplete else { return }
             for database in Self.databases where try size(.keys, in: database) > 0 && isFlushed(in: database, of: rows) {
                 for column in Column.allCases { sizes[Self.index(of: column, in: database)] = 0 }
             }
+            noteLastRow(of: rows)
         }
 
         /// The counts of all rows, in the layout of `sizes`.

@@ -129,6 +129,7 @@ extension KeyTransfers {
 
     /// Returns the id after which to go on, or 0 at the end.
     private static func removeRows(of transfer: inout KeyTransfer, after id: UInt64, from rows: inout some Rows) throws -> UInt64 {
+        try transfer.copy.forgetFlushedRows(of: rows)
         let page = try rows.keys(after: id, limit: removedPerStepMax)
         let before = Copy.sizes(of: rows)
         for row in page where transfer.keys.contains(row.key) { _ = try rows.remove(row.key) }
