@@ -228,7 +228,8 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func statusFailsWhileCertificatesAwaitARestart() async throws {
+    @Test(.timeLimit(.minutes(3)), arguments: ["", "\nusers-file: missing"])
+    func statusFailsWhileCertificatesAwaitARestart(more: String) async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: "tls: .")) { cluster in
             try cluster.succeed("certificates", "--config", cluster.configuration, "--out", cluster.directory)
             try cluster.start(cluster.nodes[0])
@@ -236,12 +237,61 @@ extension ClusterTests {
             let check = [DecreeExecutable.path, "status", "--check"] + endpoint
             let isHealthy = Deadline(60).wait { (try? Program.run(check))?.ending == .exited(0) }
             try #require(isHealthy)
-            try cluster.writeConfiguration(shards: oneShard, settings: "tls: { certificates: ., clients: certified }")
+            try cluster.writeConfiguration(shards: oneShard, settings: "tls: { certificates: ., clients: certified }" + more)
             let isReported = Deadline(60).wait {
                 guard let run = try? Program.run(check) else { return false }
                 return run.ending != .exited(0) && run.output.contains("no certificate until this node restarts")
             }
             cluster.expect(isReported, "the status does not say that the node is open")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(4))) func applyBringsCertificatesToNodesWhoseFilesChangeOneByOne() async throws {
+        try await withCluster(try Cluster(shards: oneShard, settings: "tls: .")) { cluster in
+            func file(of node: Cluster.Node) -> String { "\(cluster.directory)/\(node.name).yaml" }
+            let certificates = ["certificates", "--config", cluster.configuration, "--out", cluster.directory]
+            for words in [certificates, certificates + ["--client", "ops"]] { _ = try cluster.decree(words, endsWith: 0) }
+            for node in cluster.nodes {
+                try cluster.writeConfiguration(shards: oneShard, settings: "tls: .", to: file(of: node))
+                try cluster.start(node, with: cluster.command(node, configuration: file(of: node)))
+            }
+            let endpoint = ["--endpoint", "\(cluster.nodes[0].client)", "--tls", cluster.directory + "/authority.pem"]
+            let check = [DecreeExecutable.path, "status", "--check"] + endpoint
+            let isHealthy = Deadline(60).wait { (try? Program.run(check))?.ending == .exited(0) }
+            try #require(isHealthy)
+            for node in cluster.nodes {
+                try cluster.writeConfiguration(
+                    shards: oneShard, settings: "tls: { certificates: ., clients: certified }", to: file(of: node))
+                try #require(Deadline(60).wait { cluster.logText(of: node).contains("the users have been read again") })
+                let record = cluster.data(of: node) + "/cluster.map/node-was-protected"
+                cluster.expect(!FileManager.default.fileExists(atPath: record), "\(node.name) counts as protected before its restart")
+            }
+            let apply = ["apply", "--config", file(of: cluster.nodes[0]), "--certificate", cluster.directory + "/ops.pem"]
+            _ = try cluster.decree(apply + endpoint, endsWith: 0)
+            cluster.expect(try Program.run(check).ending != .exited(0), "a client needs no certificate")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "cc") != nil, "no C compiler"))
+    func editDuringTheStartIsNoticed() async throws {
+        let users = "users: |\n  user default on >sesame ~* &* +@all\n"
+        try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: users + "  user app on >own\n")) { cluster in
+            let (node, edited) = (cluster.nodes[0], cluster.directory + "/edited.yaml")
+            try cluster.writeConfiguration(shards: oneShard, settings: users, to: edited)
+            // The node listens only after it has read its files.
+            let editsAtListen = try cluster.preloading(
+                """
+                #include <stdio.h>
+                #include <sys/syscall.h>
+                #include <unistd.h>
+                int listen(int socket, int backlog) {
+                    rename("\(edited)", "\(cluster.configuration)");
+                    return syscall(SYS_listen, socket, backlog);
+                }
+                """)
+            try cluster.start(node, with: editsAtListen + cluster.command(node))
+            let isGone = Deadline(60).wait { (try? RESPClient.ask(node.client, ["AUTH", "app", "own"]))?.errorCode == "WRONGPASS" }
+            cluster.expect(isGone, "the user still logs in")
         }
     }
 

@@ -32,6 +32,7 @@ package final class RunningNode: Sendable {
         let loopCount = eventLoops ?? LoopPlacement.defaultCount()
         try Self.check(loopCount: loopCount)
         let openFiles = OpenFiles.withRaisedLimit()
+        let clusterFileStamp = FileStamp(configurationPath)
         let configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
         let cluster = configuration.cluster
         let node = configuration.node
@@ -109,7 +110,7 @@ package final class RunningNode: Sendable {
         let nodeUsers = NodeUsers(
             files: filedUsers, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, awaitsProtection: awaitsProtection,
             directory: directory, passwordGuard: passwordGuard, protection: protection, runtime, log: log)
-        watching = Self.watch(access, nodeUsers, requests, log)
+        watching = Self.watch(access, since: clusterFileStamp, nodeUsers, requests, log)
         self.requests = requests
         let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, leftovers: leftovers, control: control)
         following = Task { await follower.run() }
@@ -153,12 +154,15 @@ package final class RunningNode: Sendable {
     }
 
     /// Until the task is cancelled.
-    private static func watch(_ access: AccessFiles, _ users: NodeUsers, _ requests: NodeRequests, _ log: Logger) -> Task<Void, Never> {
+    private static func watch(_ access: AccessFiles, since stamp: FileStamp, _ users: NodeUsers, _ requests: NodeRequests, _ log: Logger)
+        -> Task<Void, Never>
+    {
         Task {
             async let _: Void? = access.encryption.map { CertificateWatch($0, log: log) }?.run()
             async let _: Void = users.watch()
-            await access.watch { change in
+            await access.watch(since: stamp) { change in
                 switch change {
+                case .clusterFile(let areNeeded): await users.noteClusterFile(needsClientCertificates: areNeeded)
                 case .users(let files, let needsClientCertificates, let warnings):
                     for warning in warnings { log.warning("\(warning)") }
                     do throws(ExitFailure) {

@@ -66,7 +66,6 @@ actor MapFollower {
             case .called(let caller):
                 if !isOver { await called(by: caller) }
             case .usersChanged:
-                await show()
                 // A node that joins would otherwise get former passwords, or none.
                 guard !isOver, let file = try? ParsedFile(path: configuration.path) else { break }
                 await runtime.show(fileText: file.publicText(with: configuration.rows))

@@ -12,6 +12,8 @@ struct NodeProtection {
     private let records: Protections
     private let log: Logger
     private(set) var isProtected: Bool = false
+    /// The node is about to be restarted with `clients: certified`. It has to let in `decree apply`, which asks for that.
+    var awaitsRestart: Bool = false
     /// A node without peers decides by itself, and need not wait for the map.
     var isAlone: Bool
     /// The node has been protected, and has not told the map otherwise.
@@ -29,7 +31,7 @@ struct NodeProtection {
     }
 
     /// Whether the node has to refuse all clients. `users` have the changes of `ACL SETUSER`, which may give them a password.
-    func locksOut(_ users: Users) -> Bool { isInForce && !isProtected && !(isAlone && wasProtected) && !users.needsLogin }
+    func locksOut(_ users: Users) -> Bool { isInForce && !isProtected && !awaitsRestart && !(isAlone && wasProtected) && !users.needsLogin }
 
     /// The users that the gateway gets in place of `users`.
     func admitted(_ users: Users) -> Users { locksOut(users) ? .lockedOut(because: Self.lockOutReason) : users }

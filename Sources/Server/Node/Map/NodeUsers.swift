@@ -200,18 +200,22 @@ actor NodeUsers {
         try PasswordGuard(cluster, login: passwordGuard.login).checkRunning(with: next, users: users)
     }
 
+    /// Takes up what the cluster file says, even if its users are then refused.
+    func noteClusterFile(needsClientCertificates: Bool) {
+        awaitsCertificates = needsClientCertificates && !passwordGuard.cluster.needsClientCertificates
+        if awaitsCertificates { log.warning("\(Self.awaitedCertificatesText)") }
+    }
+
     /// - Parameter needsClientCertificates: what the files say. It holds from the next start on, which `decree apply` must be able to ask for.
     func use(files: Users, needsClientCertificates: Bool) async throws(ExitFailure) {
         try check(files: files)
         // Until its next start the node asks for no certificate, so that setting must not end a lock-out.
-        let awaitsRestart = needsClientCertificates && !isLockedOut
+        protection.awaitsRestart = needsClientCertificates && !isLockedOut
         self.files = files
-        protection.use(isProtected: !files.isOpen || awaitsRestart || passwordGuard.cluster.needsClientCertificates)
+        protection.use(isProtected: !files.isOpen || passwordGuard.cluster.needsClientCertificates)
         do { try protections.record(files: files) } catch { log.error("\(Protections.unrecordedText): \(error)") }
         await useCurrent()
         log.notice("the users have been read again")
-        awaitsCertificates = needsClientCertificates && !passwordGuard.cluster.needsClientCertificates
-        if awaitsCertificates { log.warning("\(Self.awaitedCertificatesText)") }
         if changes.applied(to: files).locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }
         guard !changes.changedUserNames.isEmpty else { return }
         let names = changes.changedUserNames.prefix(8).joined(separator: ", ")

@@ -11,12 +11,17 @@ import Foundation
 struct AccessFiles: Sendable {
     let encryption: Encryption?
     private let configurationPath: String
+    /// Taken when the node read these files, so that `watch` notices an edit during the start.
+    private let firstUserStamps: [FileStamp]
+    private let firstCertificateStamps: [FileStamp]
 
     init(configurationPath: String, cluster: ClusterDescription, node: String) throws(ConfigurationProblem) {
         self.configurationPath = configurationPath
+        firstUserStamps = Self.pathsOfUsers(of: cluster, at: configurationPath).map(FileStamp.init)
         guard let settings = cluster.encryption else {
             if let text = Self.monitoringProblem(of: cluster) { throw ConfigurationProblem(file: configurationPath, line: nil, text: text) }
             encryption = nil
+            firstCertificateStamps = []
             return
         }
         try Self.refuseSwitchWord(settings.folder, of: "tls", naming: "folder of the certificates", in: configurationPath)
@@ -24,6 +29,7 @@ struct AccessFiles: Sendable {
         do throws(EncryptionProblem) { encryption = try Encryption(settings, folder: folder, node: node) } catch {
             throw ConfigurationProblem(file: configurationPath, line: nil, text: "tls: \(error)")
         }
+        firstCertificateStamps = (encryption?.paths ?? []).map(FileStamp.init)
     }
 
     /// Reads a node's certificates and users. An error in them ends the command.
@@ -83,16 +89,18 @@ struct AccessFiles: Sendable {
 
     /// The result of a reload.
     enum Change: Sendable {
+        /// The cluster file has been read again. Its users follow, unless they have a problem.
+        case clusterFile(needsClientCertificates: Bool)
         case users(Users, needsClientCertificates: Bool, warnings: [String])
         case certificates
         case problem(String)
     }
 
     /// Polls the files every second, until the task is cancelled. If a file can't be read, the node keeps what it had.
-    func watch(_ changed: @Sendable (Change) async -> Void) async {
-        var userPaths: [String] = pathsOfUsers()
-        var userStamps: [FileStamp] = userPaths.map(FileStamp.init)
-        var certificateStamps = (encryption?.paths ?? []).map(FileStamp.init)
+    /// `clusterFile` is from before the node read that file.
+    func watch(since clusterFile: FileStamp, _ changed: @Sendable (Change) async -> Void) async {
+        var userStamps = [clusterFile] + firstUserStamps
+        var certificateStamps = firstCertificateStamps
         while (try? await Task.sleep(for: .seconds(1))) != nil {
             let stamps = (encryption?.paths ?? []).map(FileStamp.init)
             if stamps != certificateStamps, let encryption {
@@ -102,31 +110,36 @@ struct AccessFiles: Sendable {
                     await changed(.certificates)
                 } catch { await changed(.problem("the certificates stay as they were: \(error)")) }
             }
-            guard userPaths.map(FileStamp.init) != userStamps else { continue }
+            guard userStamps.contains(where: \.isOutdated) else { continue }
             // The stamps come first, so the next round notices a change during the read.
-            userPaths = pathsOfUsers()
-            userStamps = userPaths.map(FileStamp.init)
+            userStamps = [FileStamp(configurationPath)]
             do throws(ConfigurationProblem) {
                 let cluster = try ClusterFile.load(path: configurationPath)
+                userStamps += Self.pathsOfUsers(of: cluster, at: configurationPath).map(FileStamp.init)
+                await changed(.clusterFile(needsClientCertificates: cluster.needsClientCertificates))
                 let warnings = Self.warnings(of: cluster, at: configurationPath)
                 await changed(.users(try users(cluster), needsClientCertificates: cluster.needsClientCertificates, warnings: warnings))
             } catch { await changed(.problem("the users stay as they were: \(error)")) }
         }
     }
 
-    private func pathsOfUsers() -> [String] {
-        var paths: [String] = [configurationPath]
-        guard let cluster = try? ClusterFile.load(path: configurationPath) else { return paths }
+    /// The users' file and the files of passwords.
+    private static func pathsOfUsers(of cluster: ClusterDescription, at configurationPath: String) -> [String] {
+        var paths: [String] = []
         if case .file(let name)? = cluster.users { paths.append(Self.path(name, besides: configurationPath)) }
         return paths + ((try? UsersText(of: cluster, at: configurationPath))?.passwordPaths ?? [])
     }
 }
 
 /// Changes when a file is replaced or modified.
-private struct FileStamp: Hashable {
+struct FileStamp: Hashable {
+    private let path: String
     private let numbers: [Int]
 
+    var isOutdated: Bool { self != FileStamp(path) }
+
     init(_ path: String) {
+        self.path = path
         var status = stat()
         numbers = stat(path, &status) == 0 ? [Int(status.st_ino), Int(status.st_size), status.st_mtim.tv_sec, status.st_mtim.tv_nsec] : []
     }
