@@ -93,10 +93,7 @@ let lua = luaFlags()
 
 let package = Package(
     name: "decree",
-    products: [.executable(name: "decree", targets: ["DecreeCLI"]), .library(name: "Decree", targets: ["Decree"])]
-        // Released names. These libraries have no public interface.
-        + [.library(name: "KeyValue", targets: ["RESP", "Rows", "Commands", "ShardState"].map(module))]
-        + ["Paxos", "Sharding", "Wire", "Replica", "Storage", "Gateway"].map { .library(name: $0, targets: [module($0)]) },
+    products: [.executable(name: "decree", targets: ["DecreeCLI"]), .library(name: "Decree", targets: ["Decree"])],
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),

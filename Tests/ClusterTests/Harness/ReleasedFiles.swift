@@ -3,8 +3,7 @@ import DecreeRESP
 import Foundation
 import Testing
 
-/// Files of a released version, in one archive of `Tests/Released`: directories of stopped and of killed nodes, backups, what they hold, and what
-/// the program offered.
+/// Files of a released version, in one archive of `Tests/Released`: directories of stopped and of killed nodes, backups, and their contents.
 struct ReleasedFiles: Equatable, Sendable, CustomTestStringConvertible {
     /// A command, and the reply that the release gave to it.
     struct Answer {
@@ -33,10 +32,6 @@ struct ReleasedFiles: Equatable, Sendable, CustomTestStringConvertible {
         return output
     }
 
-    func files(in folder: String) throws -> [String] {
-        try tar("-t", "./" + folder).split(separator: "\n").map { URL(fileURLWithPath: String($0)).lastPathComponent }.sorted()
-    }
-
     func text(_ name: String) throws -> String { try tar("-xO", "./" + name) }
 
     /// The expected value of each key.
@@ -54,11 +49,6 @@ struct ReleasedFiles: Equatable, Sendable, CustomTestStringConvertible {
             let words: [[UInt8]] = parts[1].items.map { if case .bulk(let bytes) = $0 { bytes } else { Array($0.shown.utf8) } }
             return Answer(database: Int(database), words: words, reply: parts[2])
         }
-    }
-
-    /// The names of all that the release offered, by kind.
-    func offers() throws -> [String: [String]] {
-        try JSONDecoder().decode([String: [String]].self, from: Data(try text("offers.json").utf8))
     }
 
     /// Gives the cluster the release's cluster file, with the cluster's own addresses, and unpacks `killed`, `stopped`, `backup` or `followed`.
