@@ -47,7 +47,7 @@ import Testing
         if isNewcomer { world[3].disk.incarnation = Incarnation(rawValue: 77) }
         world[3].start()
         var asksToBeSetAside = false
-        world[3].life?.server.onReplicaReplaced = { asksToBeSetAside = true }
+        world[3].life?.server.onEvent = { if case .replaced = $0 { asksToBeSetAside = true } }
         world.run(for: .milliseconds(8000))
         #expect(asksToBeSetAside != isNewcomer)
         #expect(world[3].life?.server.report.role == .notMember && !isMember(3, in: world))

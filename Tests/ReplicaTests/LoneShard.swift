@@ -100,7 +100,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 clients = ShardClients($0, $1, send: $2)
                 return clients
             }, elections: elections)
-        server.onProblem = { [unowned self] in problems.append($0) }
+        server.onEvent = { [unowned self] in if case .problem(let problem) = $0 { problems.append(problem) } }
     }
 
     var knowsServedKeyRange: Bool { machine.transfers.incoming != nil }

@@ -23,7 +23,7 @@ import Testing
         let world = makeWorld(reads: reads)
         let life = try #require(world[node].life)
         var count = 0
-        life.server.onKeysChanged = { if $0 == nil { count += 1 } }
+        life.server.onEvent = { if case .keysChanged(nil) = $0 { count += 1 } }
         life.server.setKeyChangeReporting(true)
         world.run(for: .milliseconds(7_000))
         #expect(count == 0)

@@ -61,7 +61,7 @@ struct StorageLifeTests {
         let shard = try LoneShard(nodes: 3)
         shard.run()
         var problems: [ShardProblem] = []
-        shard.server.onProblem = { problems.append($0) }
+        shard.server.onEvent = { if case .problem(let problem) = $0 { problems.append(problem) } }
         for _ in 0..<3 {
             shard.hear(
                 .snapshotWanted(SnapshotRequest(atLeast: 1, slot: 0, offset: 0, supportedLevel: FeatureLevel.v1.rawValue)), from: 2)

@@ -38,35 +38,9 @@ package final class ShardServer: CommandExecutor {
     private let tableHashExchange: TableHashExchange
     private let transactionRecovery: TransactionRecovery
 
-    /// Called with what the Paxos group has to tell an operator, such as an election or the reason why the replica can't proceed.
-    package var onNotice: (Notice) -> Void = { _ in }
-
-    /// Called with the keys that have changed, if `setKeyChangeReporting` is on. The argument is nil if any key may have changed.
-    package var onKeysChanged: (KeyChanges?) -> Void {
-        get { keyChangeReporting.onChanges }
-        set { keyChangeReporting.onChanges = newValue }
-    }
-
+    package var onEvent: (ShardEvent) -> Void = { _ in }
     /// Looks up another shard by its ID: one that receives keys from this shard, or another participant of a transaction.
     package var executorOfOtherShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
-
-    /// Called if this empty replica is a witness but has to replace a full member, or the reverse. The node then has to create the replica
-    /// again in the given role.
-    package var onWitnessRoleMismatch: (_ isWitness: Bool) -> Void = { _ in }
-    /// Called if the group has replaced this replica. The node then has to move its directory aside, and start an empty replica that can
-    /// join.
-    package var onReplicaReplaced: () -> Void = {}
-
-    /// Called with the reason if the table is damaged. The node then has to close the replica and open it again, which checks or rebuilds
-    /// the table.
-    package var onFileDamaged: (String) -> Void = { _ in }
-
-    /// Called with the slot of the table's file if the next batch does not fit on the disk, and smaller ones might. The node may then close
-    /// the replica and open it again.
-    package var onBatchOutgrewDisk: (Slot) -> Void = { _ in }
-
-    /// Called for problems with tables and snapshots that an operator should know of.
-    package var onProblem: (ShardProblem) -> Void = { _ in }
 
     /// `recovered`, `appliedUpTo` and `rolledUpTo` come from opening the replica's directory. The table replays the log up to `appliedUpTo`
     /// before it answers anything, and has got as far as `rolledUpTo`. `aloneSince` is a moment by which all earlier processes of this node
@@ -123,11 +97,12 @@ package final class ShardServer: CommandExecutor {
     }
 
     private func connectComponents() {
-        snapshotExchange.onProblem = { [unowned self] in onProblem($0) }
+        snapshotExchange.onProblem = { [unowned self] in reportProblem($0) }
         if settings.shard.id != ClusterDescription.mapID { replica.expiry.onProblem = snapshotExchange.onProblem }
         replica.onAnswer = { [unowned self] in if !clientQueries.interceptAnswer($0) { sendReplicaAnswer($0) } }
         replica.proposals.waitQueue.transactionHoldsLocks = { [unowned self] in transactionRecovery.state(of: $0) != nil }
-        shardClient.onKeysChanged = { [unowned self] in onKeysChanged($0) }
+        keyChangeReporting.onChanges = { [unowned self] in onEvent(.keysChanged($0)) }
+        shardClient.onKeysChanged = keyChangeReporting.onChanges
         keyChangeReporting.shardNeedsKeyChanges = { [unowned self] in
             clientQueries.blockedClients?.needsKeyChangeReports ?? false || keySenders.needsKeyChangeReports
         }
@@ -135,6 +110,8 @@ package final class ShardServer: CommandExecutor {
         clientQueries.executor = self
         operatorTasks.onPaxosInputHandled = { [unowned self] in handleReplicaRequests() }
     }
+
+    private func reportProblem(_ problem: ShardProblem) { onEvent(.problem(problem)) }
 
     /// The kinds of storage result that must wake the event loop. The other kinds can wait until the shard's next input or its next
     /// deadline.
@@ -181,8 +158,8 @@ package final class ShardServer: CommandExecutor {
         guard settings.cluster.replacement == .automatic, case .introduction(let message) = envelope.message else { return }
         switch LostMemberReplacement.requiredAction(after: message, in: envelope, replica.group) {
         case .replaceLostMember(let node)?: step(.replacementWanted(node))
-        case .recreateInLostMembersRole(let isWitness)?: onWitnessRoleMismatch(isWitness)
-        case .retireOwnDataDirectory?: onReplicaReplaced()
+        case .recreateInLostMembersRole(let isWitness)?: onEvent(.needsRole(isWitness: isWitness))
+        case .retireOwnDataDirectory?: onEvent(.replaced)
         case nil: break
         }
     }
@@ -240,7 +217,7 @@ package final class ShardServer: CommandExecutor {
             snapshotExchange.received(message, from: node)
         case .tableHash(let slot, let hash, let isCopy):
             tableHashExchange.received(
-                TableHash(slot: Slot(slot), value: hash, isFromUnverifiedSnapshot: isCopy), from: node, report: onProblem)
+                TableHash(slot: Slot(slot), value: hash, isFromUnverifiedSnapshot: isCopy), from: node, report: reportProblem)
         case .rowsHashWanted(let slot): tableHashExchange.hashRows(at: Slot(slot), for: node)
         }
     }
@@ -266,8 +243,8 @@ package final class ShardServer: CommandExecutor {
             clientQueries.openTransactionsChanged()
             clientProposals.procedureScheduler?.locksWereReleased()
         case .tableWriteBlockedByReader: clientProposals.procedureScheduler?.interruptRunThatBlocksTable()
-        case .tableBatchOutgrewDisk(let slot): onBatchOutgrewDisk(slot)
-        case .fileDamaged(let reason): onFileDamaged(reason)
+        case .tableBatchOutgrewDisk(let slot): onEvent(.batchOutgrewDisk(after: slot))
+        case .fileDamaged(let reason): onEvent(.fileDamaged(reason: reason))
         case .entriesApplied(let slot, _): keyChangeReporting.recordApplied(upTo: slot)
         case .periodicTableHashReady(let hash): tableHashExchange.tableWasHashed(hash)
         case .requestedTableHashReady(let hash): tableHashExchange.answerOldestHashRequest(hash)
@@ -299,7 +276,7 @@ package final class ShardServer: CommandExecutor {
         clientQueries.blockedClients?.tick()
         keySenders.tick()
         snapshotExchange.tick()
-        tableHashExchange.tick(report: onProblem)
+        tableHashExchange.tick(report: reportProblem)
         endEventLoopIteration()
     }
 
@@ -340,7 +317,7 @@ package final class ShardServer: CommandExecutor {
             case .reportNotice(let notice):
                 if case .leads = notice { for node in settings.nodesWithoutReplica { loopback.send(.leads, to: node) } }
                 if case .logTooLarge(let node, _) = notice { snapshotExchange.recordPeerBehindTruncatedLog(node) }
-                if !lostMemberReplacement.suppressIfRepeated(notice) { onNotice(notice) }
+                if !lostMemberReplacement.suppressIfRepeated(notice) { onEvent(.notice(notice)) }
             case .fetchSnapshot(let need): snapshotExchange.startFetch(need)
             case .determineSnapshotSize(let slot): snapshotExchange.requestSnapshotToLearnSize(atLeast: slot)
             case .keysChanged(let keys):

@@ -31,7 +31,7 @@ final class Life: TimingPort {
                 shard: world.shard, localNode: machine.node, clusterNodes: world.nodes, cluster: world.cluster, limits: world.limits),
             recovered: recovered, appliedUpTo: machine.disk.table.appliedUpTo, ledger: SimulatedLedger(life: self), table: table,
             snapshots: NoSnapshots(), procedures: QuickScripts(), network: self, timing: self, client: ShardClients.init)
-        server.onNotice = { [unowned self] in world.note("\(machine.node) \($0)") }
+        server.onEvent = { [unowned self] in if case .notice(let notice) = $0 { world.note("\(machine.node) \(notice)") } }
     }
 
     func end() {

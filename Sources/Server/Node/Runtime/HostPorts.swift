@@ -33,6 +33,8 @@ package protocol HostPort: AnyObject {
     func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void)
 
     func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void)
+    func report(_ notice: Notice, of server: ShardServer, at ordinal: Int)
+    func report(_ problem: ShardProblem, of shard: ShardDescription)
     func log(_ text: String, about shard: ShardDescription)
 }
 

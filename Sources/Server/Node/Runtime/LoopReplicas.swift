@@ -98,21 +98,7 @@ extension LoopReplicas: HostPort {
             procedures: parts.scripts.port(for: settings.possiblyServedKeyRanges, on: eventLoop), network: network, timing: timing,
             client: client, elections: elections, leases: parts.leases, ordinal: ordinal)
         shards.sharedReads[ordinal] = SharedReads(lease: server.readLease, table: replica.table)
-        let log: Logger = NodeLog.of(settings.shard.name, parts.log)
-        let identify = { [unowned server, unowned shards, identifyingShard, id = settings.shard.id] in
-            if id == identifyingShard { shards.identifyCluster(by: server.genesisChecksum) }
-            if id == ClusterDescription.mapID { shards.identifyMap(by: server.genesisChecksum) }
-        }
-        server.onNotice = { [unowned shards, storage = parts.storage] in
-            if $0 == .groupBootstrapped || $0 == .joined { storage.hold(shard: ordinal) }
-            // `decree apply` asks several times a second, and gets the answers itself.
-            let level: Logger.Level = if case .membersWanted = $0 { .debug } else { .notice }
-            log.log(level: level, "\(NoticeText.of($0, shards.groups.cluster))")
-            identify()
-            shards.rolesChanged()
-        }
-        identify()
-        server.onProblem = { [unowned shards] in log.error("\(NoticeText.of($0, shards.groups.cluster))") }
+        publishIdentity(of: server)
         timing.endIteration = { [unowned shards] in shards.perform(ordinal) { $0.endEventLoopIteration() } }
         timing.woke = { [unowned shards] in shards.perform(ordinal) { $0.wakeTimerFired() } }
         return server
@@ -174,6 +160,25 @@ extension LoopReplicas: HostPort {
 
     func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void) {
         parts.requests.add(request, answer: onLoop(completion))
+    }
+
+    func report(_ notice: Notice, of server: ShardServer, at ordinal: Int) {
+        if notice == .groupBootstrapped || notice == .joined { parts.storage.hold(shard: ordinal) }
+        // `decree apply` asks several times a second, and gets the answers itself.
+        let level: Logger.Level = if case .membersWanted = notice { .debug } else { .notice }
+        NodeLog.of(server.settings.shard.name, parts.log).log(level: level, "\(NoticeText.of(notice, shards.groups.cluster))")
+        publishIdentity(of: server)
+        shards.rolesChanged()
+    }
+
+    func report(_ problem: ShardProblem, of shard: ShardDescription) {
+        NodeLog.of(shard.name, parts.log).error("\(NoticeText.of(problem, shards.groups.cluster))")
+    }
+
+    private func publishIdentity(of server: ShardServer) {
+        let id = server.settings.shard.id
+        if id == identifyingShard { shards.identifyCluster(by: server.genesisChecksum) }
+        if id == ClusterDescription.mapID { shards.identifyMap(by: server.genesisChecksum) }
     }
 
     func log(_ text: String, about shard: ShardDescription) { NodeLog.of(shard.name, parts.log).notice("\(text)") }

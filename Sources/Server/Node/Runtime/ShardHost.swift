@@ -123,34 +123,36 @@ package final class ShardHost {
 
     /// Does nothing unless the replica's files are open.
     private func startServer(_ ordinal: Int) {
-        table.accesses[ordinal]?.attachReplica { port.makeServer(ordinal, settings: settings(ordinal), client: $0) }
+        table.accesses[ordinal]?.attachReplica(
+            { port.makeServer(ordinal, settings: settings(ordinal), client: $0) },
+            onEvent: { [weak self] event, server in self?.handle(event, of: server, at: ordinal) })
         guard let server = table.accesses[ordinal]?.localReplicaServer else { return }
         server.executorOfOtherShard = { [weak table] in table?.router?.directShardExecutor($0) }
-        server.onWitnessRoleMismatch = { [weak self] isWitness in
-            // The server is still handling a message.
-            self?.port.after(.zero) { [weak self] in
-                if self?.table.servers[ordinal] != nil { self?.addReplica(ordinal, isWitness: isWitness) { _ in } }
-            }
-        }
-        server.onReplicaReplaced = { [weak self, weak server] in
-            self?.port.after(.zero) { [weak self, weak server] in
-                if let server, self?.table.servers[ordinal] === server { self?.setAside(ordinal) }
-            }
-        }
-        server.onFileDamaged = { [weak self, weak server] reason in
-            self?.port.after(.zero) { [weak self, weak server] in
-                if let server, self?.table.servers[ordinal] === server { self?.reopen(ordinal, because: .damage(reason)) }
-            }
-        }
-        server.onBatchOutgrewDisk = { [weak self, weak server] slot in
-            self?.port.after(.zero) { [weak self, weak server] in
-                guard let self, let server, table.servers[ordinal] === server, changes[ordinal] == nil else { return }
-                if reopenings[ordinal, default: ReopeningPace()].claimReopening(forBatchAfter: slot) {
-                    reopen(ordinal, because: .oversizedBatch)
-                }
-            }
-        }
         table.set(server, at: ordinal)
+    }
+
+    private func handle(_ event: ShardEvent, of server: ShardServer, at ordinal: Int) {
+        // The server is still handling an input, so it must not be closed yet.
+        func later(_ work: @escaping (ShardHost) -> Void) {
+            port.after(.zero) { [weak self, weak server] in
+                if let self, let server, table.servers[ordinal] === server { work(self) }
+            }
+        }
+        switch event {
+        case .notice(let notice): port.report(notice, of: server, at: ordinal)
+        case .problem(let problem): port.report(problem, of: server.settings.shard)
+        // `ShardAccess` passes these on.
+        case .keysChanged: break
+        case .needsRole(let isWitness): later { $0.addReplica(ordinal, isWitness: isWitness) { _ in } }
+        case .replaced: later { $0.setAside(ordinal) }
+        case .fileDamaged(let reason): later { $0.reopen(ordinal, because: .damage(reason)) }
+        case .batchOutgrewDisk(let slot): later { $0.reopen(ordinal, forSmallerBatchesAfter: slot) }
+        }
+    }
+
+    private func reopen(_ ordinal: Int, forSmallerBatchesAfter slot: Slot) {
+        guard changes[ordinal] == nil, reopenings[ordinal, default: ReopeningPace()].claimReopening(forBatchAfter: slot) else { return }
+        reopen(ordinal, because: .oversizedBatch)
     }
 
     private func stopServer(_ ordinal: Int) {

@@ -52,8 +52,8 @@ package final class ShardAccess {
     // MARK: Attaching and detaching this node's replica
 
     /// Attaches this node's replica, whose server `make` creates. `make` returns nil if the node has no replica. While attached, the server
-    /// delivers messages and timer ticks to `shardClients`.
-    package func attachReplica(_ make: (ClientPort.Factory) -> ShardServer?) {
+    /// delivers messages and timer ticks to `shardClients`. Its changed keys go to `onKeysChanged`, and its other events to `onEvent`.
+    package func attachReplica(_ make: (ClientPort.Factory) -> ShardServer?, onEvent: @escaping (ShardEvent, ShardServer) -> Void) {
         invariant(localReplicaServer == nil, "a node has one replica of a shard")
         localReplicaServer = make { _, _, send in
             serverSendHook.sendThroughServer = send
@@ -61,7 +61,9 @@ package final class ShardAccess {
         }
         guard let localReplicaServer else { return }
         leader = nil
-        localReplicaServer.onKeysChanged = { [unowned self] in onKeysChanged($0) }
+        localReplicaServer.onEvent = { [unowned self, unowned localReplicaServer] event in
+            if case .keysChanged(let changes) = event { onKeysChanged(changes) } else { onEvent(event, localReplicaServer) }
+        }
         if let slot = appliedSlotAtReplicaClose.take() { localReplicaServer.suppressKeyspaceEvents(through: slot) }
         restartKeyChangeReports()
     }

@@ -107,6 +107,10 @@ extension SimulatedReplicas: HostPort {
         completion(.refused("ERR a simulated node has no cluster file"))
     }
 
+    func report(_ notice: Notice, of server: ShardServer, at ordinal: Int) { shardProcess(of: server.settings.shard).record(notice) }
+
+    func report(_ problem: ShardProblem, of shard: ShardDescription) {}
+
     func log(_ text: String, about shard: ShardDescription) { simulation.note("\(node.id)/\(shard.name) says: \(text)") }
 }
 

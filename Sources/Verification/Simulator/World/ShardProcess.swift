@@ -124,11 +124,21 @@ final class ShardProcess {
         let server = startServer(settings, procedures: self, client: ShardClients.init)
         server?.clusterMapBecameKnown(isDirectoryClaimed: true)
         server?.executorOfOtherShard = { [weak process] in process?.anyRouter?.directShardExecutor($0) }
-        // Only a host opens a replica again, so the process starts again instead.
-        server?.onFileDamaged = { [unowned self] reason in
+        server?.onEvent = { [unowned self] event in
+            if case .notice(let notice) = event { record(notice) }
+            guard case .fileDamaged(let reason) = event else { return }
+            // Only a host opens a replica again, so the process starts again instead.
             node.tableFailed(reason)
             simulation.after(.zero) { [weak process] in if let process, !process.isOver { process.node.restart() } }
         }
+    }
+
+    func record(_ notice: Notice) {
+        if case .leads(let ballot) = notice {
+            wasGrantedReads = false
+            simulation.leads(ballot, knowing: server.report.chosenUpTo, shard: ordinal)
+        }
+        simulation.note("\(label) \(notice)")
     }
 
     /// Nil unless the files are open.
@@ -142,13 +152,6 @@ final class ShardProcess {
             aloneSince: aloneSince, ledger: self, table: self, snapshots: self,
             procedures: procedures(), network: self, timing: self, client: client,
             elections: process.elections, leases: node.supportedLevel > .v1 ? process.leases : nil, ordinal: ordinal)
-        server.onNotice = { [unowned self] notice in
-            if case .leads(let ballot) = notice {
-                wasGrantedReads = false
-                simulation.leads(ballot, knowing: self.server.report.chosenUpTo, shard: ordinal)
-            }
-            simulation.note("\(label) \(notice)")
-        }
         openServer = server
         return server
     }
