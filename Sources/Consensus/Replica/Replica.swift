@@ -32,10 +32,9 @@ final class Replica {
     /// Whether the table has to learn from the log which keys it serves. That is so if the shard has a key range, and the replica started
     /// empty instead of from a backup.
     private let startsWithUnknownKeyRange: Bool
-    private let shard: ShardDescription
-    private let localReadStalenessMax: TimeSpan
-    /// How long a read may wait for the table. It is dropped after that, since its answer would come after its client's timeout.
-    private let readWaitMax: TimeSpan
+    let shard: ShardDescription
+    let localReadStalenessMax: TimeSpan
+    private let requestTimeout: TimeSpan
     let limits: ShardLimits
     let table: any TablePort
     private let network: any NetworkPort
@@ -44,7 +43,7 @@ final class Replica {
     let readLease: ReadLease
     private(set) var readHorizon = ReadHorizon()
     /// Whether read leases were enabled at any time since this replica opened, so that a follower may have answered linearizable reads.
-    private var mayHaveGrantedReadLeases: Bool
+    private(set) var mayHaveGrantedReadLeases: Bool
     /// The lease as it was last published to the node's other event loops. It is kept so that only changes are published.
     private var publishedLeaseTerms: ReadLease.Terms?
     /// How many pauses of the machine, as by a hypervisor, this replica has already reported to its Paxos group.
@@ -60,7 +59,7 @@ final class Replica {
     private var longCommandPacing: LongCommandPacing
     let log: ReplicaLog
     private var chosenEntryBuffer: ChosenEntryBuffer
-    private(set) var reads = ReadQueue()
+    private(set) lazy var reads = ReplicaReads(self, requestTimeout: requestTimeout)
     let expiry: KeyExpiry
 
     private var requestsForShardServer: [RequestToShardServer] = []
@@ -86,7 +85,7 @@ final class Replica {
         mayHaveGrantedReadLeases = group.settings.reads == .everywhere
         shard = settings.shard
         localReadStalenessMax = settings.cluster.stalenessMax
-        readWaitMax = settings.cluster.requestTimeout / 10 * 9
+        requestTimeout = settings.cluster.requestTimeout
         limits = settings.limits
         proposals = ProposalQueue(waitQueue: ProposalWaitQueue(timing: timing, procedureTimeout: settings.cluster.procedureTimeout))
         longCommandPacing = LongCommandPacing(usualWork: limits.longCommandStepWorkUnitsMax)
@@ -190,6 +189,8 @@ final class Replica {
 
     /// Whether the table has been given all chosen entries.
     var hasGivenTableAllChosenEntries: Bool { status.chosenUpTo <= chosenEntryBuffer.givenToTableUpTo }
+
+    var givenToTableUpTo: Slot { chosenEntryBuffer.givenToTableUpTo }
 
     func hasGivenTable(upTo slot: Slot) -> Bool { slot <= chosenEntryBuffer.givenToTableUpTo }
 
@@ -297,48 +298,14 @@ final class Replica {
         }
     }
 
-    // MARK: Reads
+    // MARK: What reads need to know
 
     /// Whether this replica is a follower that was granted a read lease. This does not check whether the lease has run out.
     var isReadLeaseHolder: Bool { status.readsUnder != nil && status.leads == nil }
 
-    /// Starts a linearizable read. The leader takes such reads from any node, and a follower with a read lease only from its own node.
-    func read(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID? = nil) {
-        let mayRead: Bool = !isReadLeaseHolder || id.node == group.identity.node && !query.needsLeader && holdsLeaseAndKnowsGroupClock
-        guard mayRead, let ballot = status.readsUnder else { return onAnswer(.readRefused(id, notLeaderRefusal)) }
-        guard expiry.canJudgeExpiry(for: query, at: status.level), !isServedKeyRangeUnknown else {
-            return onAnswer(.readRefused(id, .notLeader(nil)))
-        }
-        var read = Read(
-            query: query, requester: .client(id), arrivedAt: timing.now, ballotAtArrival: ballot,
-            earliestReadTimeMilliseconds: readHorizon.latestEntryTimeMilliseconds)
-        read.slotToAwait =
-            isScanContinuationOnSameTable(query) ? readHorizon.slotToAwait(for: EmptyCollection()) : readHorizon.slotToAwait(for: query)
-        expiry.recordClientRequest(at: read.arrivedAt)
-        enqueueRead(read, to: pipeline)
-    }
-
-    /// Whether the query is a later page of a `SCAN`, and need not wait for slots that are not chosen yet. A `SCAN` only has to show the
-    /// writes from before its first page. This leader's table has those, unless a follower with a read lease served the first page, since
-    /// that follower may have been ahead.
-    private func isScanContinuationOnSameTable(_ query: Query) -> Bool {
-        if case .scan(after: 1..., _, _, _, _) = query { !isReadLeaseHolder && !mayHaveGrantedReadLeases } else { false }
-    }
-
     /// The table for linearizable reads that bypass the read queue and run on the caller's thread. Nil unless the last published lease
     /// still holds. An idle group publishes a renewed lease only when a read next goes through the queue.
     var tableForLeaseReads: LeasedTable? { readLease.leasedTableIfValid(wrapping: table, timing) }
-
-    /// Answers a short read of another node's client as this node's event loops answer those of their own: under the lease, and without a
-    /// queue. Returns nil, without any effect, if `read` has to take it. That is so while it could overtake a read of its connection.
-    func answerInline(_ query: Query, in pipeline: ReadPipeline.ID) -> Outcome? {
-        guard status.leads != nil, query.isOfClient, pipeline.connection != nil, !reads.mayHaveReads(in: pipeline),
-            let outcome = tableForLeaseReads?.answer(query)
-        else { return nil }
-        // The queue knows which failures are worth a wait.
-        if case .failed = outcome { return nil }
-        return outcome
-    }
 
     /// Whether this replica holds the leader's lease or a read lease, and its clock for TTLs (`GroupClock`) is set.
     var holdsLeaseAndKnowsGroupClock: Bool {
@@ -350,242 +317,22 @@ final class Replica {
         return groupReadStatus.leaseHolds(at: now) && expiry.clockOffsetFromMonotonic != nil
     }
 
-    /// Reads this replica's table with bounded staleness. Unless `waitsForLocks` is set, a read of locked keys fails with `locked`.
-    func readLocally(_ query: Query, waitsForLocks: Bool, completion: @escaping (ServiceReply) -> Void) {
-        enqueueRead(Read(query: query, requester: .localCaller(completion), arrivedAt: timing.now, waitsForLocks: waitsForLocks), to: nil)
-    }
-
     /// Opens a read-only view of the table for another thread. The view includes all entries that the table has been given so far.
     func openRowsView(completion: @escaping ((any RowsView)?, StateMachine) -> Void) {
         rowsViewCompletions.append(completion)
         table.openRowsView()
     }
 
-    private func enqueueRead(_ read: Read, to id: ReadPipeline.ID?) {
-        guard reads.count < limits.readsWaitingAtReplicaMax else { return refuse(read, .busy) }
-        let pipeline = reads.add(read, to: id)
-        timing.scheduleEndOfIteration()
-        guard read.slotToAwait <= chosenEntryBuffer.givenToTableUpTo else { return reads.awaitSlot(of: read, in: pipeline) }
-        guard id != nil, pipeline.reads.count == 1, let outcome = answerInlineIfTableIsBusy(read) else {
-            return advanceReadPipeline(pipeline)
-        }
-        withLeaseAndTimeoutChecks { recordReadResult(.outcome(outcome), for: pipeline.startNext()) }
-    }
-
-    /// If the table's thread is busy with other reads, which may be waiting for the disk, tries to answer this read on the current thread.
-    /// Returns nil if the table is not busy, or can't answer that way.
-    private func answerInlineIfTableIsBusy(_ read: Read) -> Outcome? {
-        guard reads.tableBusySince != nil, read.query.isOfClient, status.level >= .v4 else { return nil }
-        return table.answerInline(
-            read.query,
-            at: InlineReadRequirements(requiredAppliedSlot: chosenEntryBuffer.givenToTableUpTo, readTime: expiryClockAtArrival(of: read)))
-    }
-
-    /// The time as of which keys expire for this read: the group clock at the read's arrival. If an entry that may already be chosen
-    /// carries a later time, that one is used.
-    private func expiryClockAtArrival(of read: Read) -> ReadTime {
-        ReadTime(
-            groupClockMilliseconds: max(expiry.groupClockTime(at: read.arrivedAt) ?? 0, read.earliestReadTimeMilliseconds),
-            failsOnUnloggedExpiry: true)
-    }
-
-    /// Sends the pipeline's finished answers in the order of the reads, and starts the reads that may go to the table.
-    private func advanceReadPipeline(_ pipeline: ReadPipeline) {
-        repeat { deliverFinishedReads(of: pipeline) } while startReads(of: pipeline)
-    }
-
-    /// Starts the reads whose required slot the table has been given. Returns whether it has refused one instead.
-    private func startReads(of pipeline: ReadPipeline) -> Bool {
-        var hasRefused: Bool = false
-        while let read = pipeline.nextToStart {
-            if let ballot = read.ballotAtArrival, ballot != status.readsUnder {
-                pipeline.startNext().record(.refusal(notLeaderRefusal))
-                hasRefused = true
-            } else if pipeline.hasHadLongRead, read.arrivedAt < timing.now - readWaitMax {
-                pipeline.startNext().record(.refusal(.busy))
-                hasRefused = true
-            } else {
-                guard read.slotToAwait <= chosenEntryBuffer.givenToTableUpTo else { break }
-                addToTableReadBatch(read, as: pipeline.startNext())
-            }
-        }
-        return hasRefused
-    }
-
-    private func deliverFinishedReads(of pipeline: ReadPipeline) {
-        while let read = pipeline.reads.first, let result = read.result {
-            if case .outcome(.failed(let failure)) = result, pauseForRetryIfNeeded(pipeline, after: failure, of: read) { return }
-            reads.removeFirst(of: pipeline)
-            switch result {
-            case .outcome(.failed(.expiryPending)): refuse(read, notLeaderRefusal)
-            case .outcome(let outcome): deliverAfterFreshnessCheck(read, outcome)
-            case .refusal(let refusal): refuse(read, refusal)
-            }
-        }
-    }
-
-    /// Pauses the pipeline if its first read has failed for a temporary reason, and returns whether that read will be retried. A
-    /// linearizable read of a key that has just expired waits until the leader has put the current time into the log. A read that may be
-    /// stale need not wait for that, and is retried immediately.
-    private func pauseForRetryIfNeeded(_ pipeline: ReadPipeline, after failure: CommandFailure, of read: Read) -> Bool {
-        switch failure {
-        case .expiryPending where read.ballotAtArrival == nil:
-            pipeline.pause()
-            resumeReadPipelines([pipeline]) { _ in ReadTime(groupClockMilliseconds: expiry.groupClockTime ?? 0) }
-        case .expiryPending where status.leads != nil:
-            pipeline.pause()
-            reads.pipelinesAwaitingExpiryInLog.append(pipeline)
-            expiry.proposeClockTimeForWaitingRead()
-        case .locked where read.waitsForLocks && isWithinStalenessBound:
-            pipeline.pause()
-            reads.pipelinesAwaitingLocks.append(pipeline)
-        case .takesLong:
-            pipeline.pause()
-            reads.pipelinesAwaitingLongRead.append(pipeline)
-            startNextLongRead()
-        default: return false
-        }
-        return true
-    }
-
-    private func resumeReadPipelines(_ pipelines: [ReadPipeline], at time: (Read) -> ReadTime) {
-        for pipeline in pipelines {
-            pipeline.resume(withExpiryClock: time)
-            advanceReadPipeline(pipeline)
-        }
-    }
-
-    private func addToTableReadBatch(_ read: Read, as ticket: ReadPipeline.StartedRead) {
-        if read.pinnedReadTime != nil { sendReadsToTable() }
-        reads.addToBatch(read, as: ticket)
-        if let time = read.pinnedReadTime { reads.sendBatch(to: table, at: time, now: timing.now) }
-        // Send a full batch now, so that the table's thread reads while the event loop goes on taking requests.
-        if reads.queriesForNextBatch.count >= ReadQueue.queriesPerTableBatch { sendReadsToTable() }
-    }
-
-    private func sendReadsToTable() {
-        guard !reads.queriesForNextBatch.isEmpty else { return }
-        giveChosenEntriesToTable()
-        let now: Instant = timing.now
-        reads.sendBatch(to: table, at: expiryClock(at: now, atLeast: reads.earliestReadTimeOfBatch), now: now)
-    }
-
-    /// The time as of which keys expire for reads that go to the table now. `earliest` is nil if none of them is linearizable.
-    private func expiryClock(at now: Instant, atLeast earliest: UInt64?) -> ReadTime {
-        let time: UInt64 = max(expiry.groupClockTime(at: now) ?? 0, earliest ?? 0)
-        guard status.level >= .v2, time > 0 else { return ReadTime() }
-        return ReadTime(groupClockMilliseconds: time, failsOnUnloggedExpiry: status.leads != nil || earliest != nil)
-    }
-
-    private func deliver(_ outcome: Outcome, to reader: ReadRequester) {
-        switch reader {
-        case .client(let id): onAnswer(.readAnswered(id, outcome))
-        case .localCaller(let completion): completion(.outcome(outcome))
-        }
-    }
-
-    private func refuse(_ read: Read, _ refusal: Refusal) {
-        invariant(read.ballotAtArrival != nil || refusal == .busy, "a local read needs no leader")
-        switch read.requester {
-        case .client(let id): onAnswer(.readRefused(id, refusal))
-        case .localCaller(let completion): completion(.failed(.busy("shard \(shard.name) has too many reads waiting; try again")))
-        }
-    }
-
-    /// Delivers a read's outcome if it is fresh enough. A read that may be stale needs a table within the staleness bound. A linearizable
-    /// read at the leader needs the lease, or else waits until a quorum has confirmed the ballot after the read's arrival. A linearizable
-    /// read at a follower needs no further check, since its read lease was checked when it arrived.
-    private func deliverAfterFreshnessCheck(_ read: Read, _ outcome: Outcome) {
-        guard let ballot = read.ballotAtArrival else {
-            if isWithinStalenessBound {
-                deliver(outcome, to: read.requester)
-            } else if case .localCaller(let completion) = read.requester {
-                completion(.failed(.replicaTooStale(shard.name, age: group.staleness(at: timing.now), bound: localReadStalenessMax)))
-            }
-            return
-        }
-        if ballot.node != group.identity.node || (status.leads == ballot && groupReadStatus.leaseHolds(at: timing.now)) {
-            deliver(outcome, to: read.requester)
-        } else {
-            reads.readsAwaitingLeadershipCheck.append((read, outcome))
-            reads.needsLeadershipCheck = true
-        }
-    }
-
-    private func deliverQuorumConfirmedReads() {
-        while let (read, outcome) = reads.readsAwaitingLeadershipCheck.first {
-            let leads = status.leads == read.ballotAtArrival
-            guard !leads || group.confirmedAt.map({ $0 >= read.arrivedAt }) == true else { return }
-            reads.readsAwaitingLeadershipCheck.removeFirst()
-            if leads { deliver(outcome, to: read.requester) } else { refuse(read, notLeaderRefusal) }
-        }
-    }
-
-    private var groupReadStatus: ReadStatus {
+    var groupReadStatus: ReadStatus {
         if let cachedGroupReadStatus { return cachedGroupReadStatus }
         let status: ReadStatus = group.accessWithoutCopying { $0.readStatus }
         cachedGroupReadStatus = status
         return status
     }
 
-    /// Retries the reads that have waited for a key's expiry to reach the log. Each one expires keys as of its own arrival, and not as of
-    /// now. Otherwise a pipeline would wait again for each key that has expired meanwhile.
-    private func retryReadsAwaitingExpiryEntry() {
-        resumeReadPipelines(exchange(&reads.pipelinesAwaitingExpiryInLog, with: []), at: expiryClockAtArrival)
-    }
-
-    /// Retries the reads that have found their keys locked, since the locks may have ended. These reads may be stale, so they wait only for
-    /// long commands that have begun, and not for commands that are still queued.
-    private func retryReadsOfLockedKeys() {
-        resumeReadPipelines(exchange(&reads.pipelinesAwaitingLocks, with: [])) { _ in
-            ReadTime(groupClockMilliseconds: expiry.groupClockTime ?? 0, deferredCommandsToAwait: .runningWriters)
-        }
-    }
-
-    private func recordReadResult(_ result: Read.Result, for ticket: ReadPipeline.StartedRead) {
-        ticket.record(result)
-        advanceReadPipeline(ticket.pipeline)
-    }
-
     /// Whether the table is within the staleness bound for local reads.
     var isWithinStalenessBound: Bool {
         !isServedKeyRangeUnknown && groupReadStatus.staleness(at: timing.now).map { $0 <= localReadStalenessMax } ?? false
-    }
-
-    /// Runs `body`, which records the results of reads, with an up-to-date lease. Afterwards it asks a quorum to confirm leadership if one
-    /// of those reads needs that, and drops the reads that are about to time out.
-    private func withLeaseAndTimeoutChecks(_ body: () -> Void) {
-        refreshLeaseIfQuiescent()
-        checkForMachinePause()
-        body()
-        if exchange(&reads.needsLeadershipCheck, with: false) { step(.confirmationWanted) }
-        reads.dropOverdueReads(arrivedBefore: timing.now - readWaitMax, at: table)
-    }
-
-    /// Gives the thread for long reads to the next pipeline, unless it is in use. Reads that are about to time out are refused instead.
-    private func startNextLongRead() {
-        while reads.runningLongRead == nil, let pipeline = reads.pipelinesAwaitingLongRead.popFirst() {
-            let read: Read = pipeline.reads[0]
-            reads.runningLongRead = pipeline.startNext()
-            guard read.arrivedAt >= timing.now - readWaitMax else {
-                recordLongReadResult(.refusal(.busy))
-                continue
-            }
-            let earliest: UInt64? = read.ballotAtArrival == nil ? nil : read.earliestReadTimeMilliseconds
-            giveChosenEntriesToTable()
-            table.readOnView(read.query, at: read.pinnedReadTime ?? expiryClock(at: read.arrivedAt, atLeast: earliest))
-        }
-    }
-
-    private func finishLongRead(_ result: Read.Result) {
-        recordLongReadResult(result)
-        startNextLongRead()
-    }
-
-    private func recordLongReadResult(_ result: Read.Result) {
-        guard let ticket = reads.runningLongRead.take() else { violated("the table answers only a long read that it was given") }
-        ticket.pipeline.resumeAfterLongRead()
-        recordReadResult(result, for: ticket)
     }
 
     // MARK: Events from the ledger and the table
@@ -610,26 +357,19 @@ final class Replica {
             requestsForShardServer.append(.keysChanged(nil))
             chosenEntryBuffer.markGivenToTable(upTo: snapshot.appliedUpTo)
             step(.snapshotInstalled(snapshot))
-            retryReadsOfLockedKeys()
-        case .readsDropped(let count):
-            withLeaseAndTimeoutChecks {
-                for _ in 0..<count { recordReadResult(.refusal(.busy), for: reads.takeOldestReadSentToTable(at: timing.now)) }
-            }
+            reads.retryReadsOfLockedKeys()
+        case .readsDropped(let count): reads.tableDropped(readCount: count)
         case .keyExpiryReported(let report):
             expiry.received(report, isLeader: status.leads != nil)
             publishLeaseToOtherEventLoops()
             timing.scheduleEndOfIteration()
-        case .readsAnswered(let outcomes):
-            let now: Instant = timing.now
-            withLeaseAndTimeoutChecks {
-                for outcome in outcomes { recordReadResult(.outcome(outcome), for: reads.takeOldestReadSentToTable(at: now)) }
-            }
-        case .longReadAnswered(let outcome): withLeaseAndTimeoutChecks { finishLongRead(outcome.map { .outcome($0) } ?? .refusal(.busy)) }
+        case .readsAnswered(let outcomes): reads.tableAnswered(outcomes)
+        case .longReadAnswered(let outcome): reads.tableAnsweredLongRead(outcome)
         case .readThroughLogAnswered(let command): onAnswer(.commandApplied(command, isLeader: status.leads != nil))
         case .longCommandNeedsStep(let isWanted):
             longCommandPacing.tableNeedsNextStep = isWanted
             timing.scheduleEndOfIteration()
-        case .transactionRecordsChanged: retryReadsOfLockedKeys()
+        case .transactionRecordsChanged: reads.retryReadsOfLockedKeys()
         case .rowsViewOpened(let view, let machine): rowsViewCompletions.removeFirst()(view, machine)
         case .periodicTableHashReady, .requestedTableHashReady, .tableDurable, .snapshotSlotDetermined, .snapshotMakingProgressed,
             .noDiskSpaceForSnapshot,
@@ -652,7 +392,7 @@ final class Replica {
             case .longCommandStep:
                 longCommandPacing.recordStepApplied()
                 lastLongCommandStepAt = timing.now
-                retryReadsOfLockedKeys()
+                reads.retryReadsOfLockedKeys()
                 timing.scheduleEndOfIteration()
             case .keyChangesOnly: break
             case .deferredCommandFinished: onAnswer(.commandApplied(command, isLeader: isLeader))
@@ -660,7 +400,7 @@ final class Replica {
                 // An entry without a session comes from the leader itself, and carries a newer time. So it may have expired a key that a
                 // read waits for.
                 if command.outcome != .done { expiry.recordKeyRemovalApplied() }
-                retryReadsAwaitingExpiryEntry()
+                reads.retryReadsAwaitingExpiryEntry()
                 timing.scheduleEndOfIteration()
             case .ordinaryCommand:
                 sessionOrder.recordApplied(command)
@@ -677,16 +417,11 @@ final class Replica {
     func hasWorkForEndOfIteration(since earlier: GroupStatus) -> Bool {
         status.differs(from: earlier) || !requestsForShardServer.isEmpty || !chosenEntryBuffer.isEmpty || log.hasPendingWrite
             || proposals.hasProposableCommand
-            || reads.hasReadsAwaitingSlot
-            || !reads.queriesForNextBatch.isEmpty || !reads.pipelinesAwaitingLocks.isEmpty
+            || reads.hasWorkForEndOfIteration
     }
 
     func endEventLoopIteration() {
-        if status.leads == nil { retryReadsAwaitingExpiryEntry() }
-        if !reads.pipelinesAwaitingLocks.isEmpty {
-            refreshLeaseIfQuiescent()
-            if !isWithinStalenessBound { retryReadsOfLockedKeys() }
-        }
+        reads.retryStrandedReads()
         if let ballot = status.leads, longCommandPacing.tableNeedsNextStep,
             longCommandPacing.reserveStepIfDue(under: ballot, behind: proposals, roundTripIfDistant: roundTripIfQuorumIsDistant)
         {
@@ -706,11 +441,9 @@ final class Replica {
             }
             step(.ticked(random: timing.random(), mayCampaign: mayCampaign, isCrowded: nodeHasManyHeartbeatingLeaders))
         }
-        while let pipeline = reads.takeReadyPipeline(handedUpTo: chosenEntryBuffer.givenToTableUpTo, under: status.readsUnder) {
-            advanceReadPipeline(pipeline)
-        }
+        reads.advanceReadyPipelines()
         if chosenEntryBuffer.isFlushDue(at: timing.now) || status.hasApplyBacklog { giveChosenEntriesToTable() }
-        sendReadsToTable()
+        reads.sendReadsToTable()
         log.commit(afterFlushing: network, timing)
     }
 
@@ -721,7 +454,7 @@ final class Replica {
 
     /// Tells the group if the machine has been paused since the last check. The monotonic clock stands still during a pause, so leases and
     /// the table's staleness can be trusted only after this check.
-    private func checkForMachinePause() {
+    func checkForMachinePause() {
         let count = leases.pollMachinePauseCount(timing)
         guard count != handledMachinePauseCount else { return }
         handledMachinePauseCount = count
@@ -755,8 +488,8 @@ final class Replica {
         for request in output.reads { serveLogRequest(request) }
         if let need = output.snapshotWanted { requestsForShardServer.append(.fetchSnapshot(need)) }
         for notice in output.notices { handleNotice(notice) }
-        if proposals.hasProposableCommand || reads.hasReadsAwaitingSlot { timing.scheduleEndOfIteration() }
-        deliverQuorumConfirmedReads()
+        if proposals.hasProposableCommand || reads.queue.hasReadsAwaitingSlot { timing.scheduleEndOfIteration() }
+        reads.deliverQuorumConfirmedReads()
         return output.notices
     }
 
@@ -772,7 +505,7 @@ final class Replica {
         requestsForShardServer.append(.reportNotice(notice))
     }
 
-    private func giveChosenEntriesToTable() {
+    func giveChosenEntriesToTable() {
         let entries = chosenEntryBuffer.takeEntries()
         guard !entries.isEmpty else { return }
         proposals.removeProposalsWithSlots(upTo: chosenEntryBuffer.givenToTableUpTo)

@@ -376,7 +376,7 @@ package final class ShardServer: CommandExecutor {
         publishFeatureLevel()
         if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader, replica.status.level >= .v4 || !command.awaitsFourthLevel
         {
-            replica.readLocally(query, waitsForLocks: !query.isOfClient) { [weak self] reply in
+            replica.reads.startLocal(query, waitsForLocks: !query.isOfClient) { [weak self] reply in
                 // If the keys are locked, send the read to the leader, since a retry here might always find them locked again. The leader
                 // puts the read into the log, where it queues for the locks like a write.
                 guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
@@ -400,7 +400,7 @@ package final class ShardServer: CommandExecutor {
             guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !forwardsLocalReadsToLeader else {
                 return completion(reply)
             }
-            replica.readLocally(query, waitsForLocks: true, completion: completion)
+            replica.reads.startLocal(query, waitsForLocks: true, completion: completion)
         }
         timing.scheduleEndOfIteration()
     }
@@ -504,7 +504,7 @@ package final class ShardServer: CommandExecutor {
     package func close() {
         replica.close()
         keySenders.updateLeadership(nil)
-        for completion in replica.reads.localCallerCompletions { completion(.failed(.replicaRemoved)) }
+        for completion in replica.reads.queue.localCallerCompletions { completion(.failed(.replicaRemoved)) }
         operatorTasks.close()
     }
 
@@ -525,10 +525,10 @@ package final class ShardServer: CommandExecutor {
     package var queueLengths: ShardQueueLengths {
         ShardQueueLengths(
             queuedProposals: replica.proposals.count, queuedProposalBytes: replica.proposals.byteCount,
-            readsWaitingAtReplica: replica.reads.count,
+            readsWaitingAtReplica: replica.reads.queue.count,
             ledgerReadsForPeers: replica.log.pendingPeerReadCount, unansweredClientWrites: shardClient.unansweredWriteCount,
             unansweredClientReads: shardClient.unansweredQueryCount,
-            pendingLocalReads: replica.reads.localCallerCompletions.count,
+            pendingLocalReads: replica.reads.queue.localCallerCompletions.count,
             commandsAwaitingFeatureLevel: shardClient.commandsAwaitingFeatureLevel,
             leaderHandoverWaiters: operatorTasks.handoverWaiterCount, snapshotRequests: snapshotExchange.pendingRequestCount,
             loopbackMessages: loopback.queuedMessageCount,

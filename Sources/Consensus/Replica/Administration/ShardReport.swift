@@ -148,7 +148,7 @@ package struct ShardReport: Hashable, Sendable {
         // Report no stall of the table while it replays the log after a start, or while a snapshot is fetched and installed. Both normally
         // take long for a large table.
         let isServing: Bool = replica.status.isRolledForward && snapshotFetchProgress == nil
-        let busyTime: TimeSpan = now - min(group.tableBusySince ?? now, replica.reads.tableBusySince ?? now)
+        let busyTime: TimeSpan = now - min(group.tableBusySince ?? now, replica.reads.queue.tableBusySince ?? now)
         tableStallDuration = isServing && busyTime >= Self.tableStallThreshold ? busyTime : nil
         newestSnapshot = snapshots.newestSnapshot
         snapshotDiskShortage = snapshots.recentDiskShortage

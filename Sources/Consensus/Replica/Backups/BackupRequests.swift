@@ -111,7 +111,7 @@ final class BackupRequests {
         lastRequestToken += 1
         let id = QueryID(node: Self.pseudoNodeIDForReads, requestToken: lastRequestToken)
         logEndQueryCompletions[id] = completion
-        replica.read(.transfers, for: id)
+        replica.reads.start(.transfers, for: id)
     }
 
     /// Completes the `findLogEnd` request whose read this answer belongs to. Returns false if there is none.

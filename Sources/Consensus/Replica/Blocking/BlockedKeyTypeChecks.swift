@@ -65,7 +65,7 @@ final class BlockedKeyTypeChecks {
                         AwaitElements(
                             keys: $0.keys, arrival: read == .linearizable ? waiter.client.blockedAtMicroseconds : 0, awaited: $0.awaited)))
             }
-            replica.read(.transaction(Transaction(conditions: [], commands: questions)), for: waiter.id)
+            replica.reads.start(.transaction(Transaction(conditions: [], commands: questions)), for: waiter.id)
         }
     }
 

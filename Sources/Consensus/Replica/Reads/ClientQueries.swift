@@ -23,7 +23,7 @@ final class ClientQueries {
         execute: { [weak self] in self?.executor?.execute($0, isLocal: false, completion: $1) },
         deliverAnswer: { [weak self] in self?.deliver($0) })
     private lazy var allKeysReads = AllKeysReads(
-        transactionRecovery, startRead: { [unowned replica] in replica.read($0, for: $1, in: $2) },
+        transactionRecovery, startRead: { [unowned replica] in replica.reads.start($0, for: $1, in: $2) },
         deliverAnswer: { [weak self] in self?.deliver($0) })
 
     init(
@@ -59,20 +59,20 @@ final class ClientQueries {
             let id = QueryID(node: origin, requestToken: token)
             if case .part(let read) = query, let holder = read.holder { transactionRecovery.postponeRecovery(holder) }
             // Ignore a duplicate. A node repeats overdue reads, and the first copy's answer serves both.
-            guard !replica.reads.contains(id) else { return }
+            guard !replica.reads.queue.contains(id) else { return }
             // Releases 0.4.0 to 0.6.0 send reads without a connection ID just after a reconnect. Refuse this read while such reads are
             // unanswered: one of them may come from the same client, and this read must not overtake it.
-            if origin != ownNodeID, connection != nil, replica.reads.hasReadsWithoutConnectionID(of: origin) {
+            if origin != ownNodeID, connection != nil, replica.reads.queue.hasReadsWithoutConnectionID(of: origin) {
                 return refuse(id, .notLeader(nil))
             }
             if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.recordWatchedKeys(keys, for: id) }
             let pipeline = connection == ConnectionID.nodeInternal.rawValue ? nil : ReadPipeline.ID(node: origin, connection: connection)
             if Command.query(query).concernsAllKeys {
                 allKeysReads.begin(query, for: id, in: pipeline)
-            } else if origin != ownNodeID, let pipeline, let outcome = replica.answerInline(query, in: pipeline) {
+            } else if origin != ownNodeID, let pipeline, let outcome = replica.reads.answerInline(query, in: pipeline) {
                 answer(id, with: outcome)
             } else {
-                replica.read(query, for: id, in: pipeline)
+                replica.reads.start(query, for: id, in: pipeline)
             }
         }
     }
