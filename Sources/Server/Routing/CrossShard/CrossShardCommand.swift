@@ -8,6 +8,42 @@ import DecreeShardState
 /// up front. A command that splits into independent parts is sent to the shards as those parts. Any other is executed at the coordinator,
 /// on rows fetched from the shards, and only the resulting writes are sent.
 final class CrossShardCommand: CoordinatorTask {
+    /// What the command's present attempt waits for.
+    private enum Phase {
+        case notStarted
+        case awaitingShards(TransactionAttempt)
+        case awaitingLocks(TransactionAttempt)
+        /// The coordinator fetches the rows on which it will execute the command.
+        case fetchingRows(TransactionAttempt, CrossShardRowView)
+        case executing(TransactionAttempt, CrossShardRowView)
+        /// The attempt has failed, and the next one begins once a silent shard answers.
+        case awaitingSilentShard(TransactionAttempt)
+
+        var attempt: TransactionAttempt? {
+            switch self {
+            case .notStarted: nil
+            case .awaitingShards(let attempt), .awaitingLocks(let attempt), .awaitingSilentShard(let attempt): attempt
+            case .fetchingRows(let attempt, _), .executing(let attempt, _): attempt
+            }
+        }
+
+        var rowView: CrossShardRowView? {
+            switch self {
+            case .fetchingRows(_, let view), .executing(_, let view): view
+            case .notStarted, .awaitingShards, .awaitingLocks, .awaitingSilentShard: nil
+            }
+        }
+
+        var waitReason: WaitingCommand.Reason {
+            switch self {
+            case .notStarted, .awaitingShards, .fetchingRows: .answersFromShards
+            case .awaitingLocks: .lockedKeys
+            case .executing: .ownScriptIsRunning
+            case .awaitingSilentShard: .unresponsiveShard
+            }
+        }
+    }
+
     /// A command gets at least this many attempts, even after its deadline.
     private static let guaranteedAttemptCount: Int = 4
     /// After this many conflicts, a command locks whole shards. Locks on single keys do not help a script that uses different keys in each
@@ -48,10 +84,7 @@ final class CrossShardCommand: CoordinatorTask {
     /// twice this timeout, since the shard may just be busy with a long read.
     private var unresponsiveShardTimeout: TimeSpan = CoordinatorShardLinks.unresponsiveThreshold
     private var taskNumber: UInt64 = 0
-    private var currentAttempt: TransactionAttempt?
-    /// The shards' rows on which the coordinator is executing the command. Nil while no such execution is in progress.
-    private var rowView: CrossShardRowView?
-    private var waitReason: WaitingCommand.Reason = .answersFromShards
+    private var phase: Phase = .notStarted
 
     init(_ command: Command, of connection: ConnectionID, _ coordinator: Coordinator, completion: @escaping (ServiceReply) -> Void) {
         // Switch the command to the Redis-compatible behaviour that feature level 3 added (`Corrections`). A shard's leader normally does
@@ -69,7 +102,7 @@ final class CrossShardCommand: CoordinatorTask {
 
     var asWaitingCommand: WaitingCommand {
         WaitingCommand(
-            .coordinator, for: waitReason, timeWaited: coordinator.clock.now() - startedAt, firstKey: command.usedKeys.first,
+            .coordinator, for: phase.waitReason, timeWaited: coordinator.clock.now() - startedAt, firstKey: command.usedKeys.first,
             connection: connection)
     }
 
@@ -92,14 +125,14 @@ final class CrossShardCommand: CoordinatorTask {
     }
 
     func tick() {
-        guard let currentAttempt else { return }
+        guard let currentAttempt = phase.attempt else { return }
         currentAttempt.renewLocksAndPrepares()
         if onUnresponsiveShard != nil,
             Set(keysUsedSoFar.compactMap(currentAttempt.shardLayout.servingShard)).contains(where: coordinator.shardLinks.isSilent)
         {
             onUnresponsiveShard.take()?()
         }
-        guard let rowView else { return }
+        guard let rowView = phase.rowView else { return }
         if isScript, coordinator.clock.now() - startedAt >= coordinator.extendedRequestTimeout {
             let time = Int(coordinator.extendedRequestTimeout.milliseconds)
             rowView.failAllReads(
@@ -116,9 +149,8 @@ final class CrossShardCommand: CoordinatorTask {
         guard !isScriptKilled else { return finish(.scriptError(Procedure.killedText)) }
         guard !tryRequeueAsWrite() else { return }
         attemptCount += 1
-        waitReason = .answersFromShards
         let attempt = TransactionAttempt(coordinator)
-        self.currentAttempt = attempt
+        phase = .awaitingShards(attempt)
         if command.usedKeys.isEmpty { keysUsedSoFar.insert(attempt.shardLayout.lowestOwnedKey) }
         attempt.shardLayout.locateMovingKeys(usesWholeKeyspace ? nil : keysUsedSoFar) { [self] failure in
             if let failure { return finish(failure) }
@@ -198,7 +230,7 @@ final class CrossShardCommand: CoordinatorTask {
         let view = CrossShardRowView(
             attempt, coordinator.shardLinks, firstKey: named.first, mayGuess: isScript,
             commandMayWrite: mayWrite && onUnexpectedScriptWrite == nil)
-        self.rowView = view
+        phase = .fetchingRows(attempt, view)
         // Before the execution starts, fetch the declared keys and those that earlier attempts have used. The executing thread then need
         // not block on them.
         view.fetchInitialRows(named, prefetching: keysUsedSoFar.subtracting(named).sorted { $0.precedes($1) }) { [self] in
@@ -211,10 +243,10 @@ final class CrossShardCommand: CoordinatorTask {
         let runsSince: Instant = coordinator.clock.now()
         let killCalls: Int = scriptKillCallsAtStart ?? coordinator.commandRunner.scriptKillCallCount
         if isScript { scriptKillCallsAtStart = killCalls }
-        waitReason = .ownScriptIsRunning
+        phase = .executing(attempt, view)
         coordinator.commandRunner.run(command, rows: view, killCalls: killCalls) { [self] result in
             longestExecutionTime = max(longestExecutionTime, coordinator.clock.now() - runsSince)
-            waitReason = .answersFromShards
+            phase = .fetchingRows(attempt, view)
             if isScriptKilled, result?.writes.isEmpty != false || view.isDryRun {
                 view.failAllReads(.finalReply(.scriptError(Procedure.killedText)))
             }
@@ -224,7 +256,7 @@ final class CrossShardCommand: CoordinatorTask {
     }
 
     private func handleExecutionResult(_ result: CrossShardResult?, _ view: CrossShardRowView, _ attempt: TransactionAttempt) {
-        self.rowView = nil
+        phase = .awaitingShards(attempt)
         // Stop watching for `SCRIPT KILL` between executions: it applies to a running script, and not to one that waits for a retry.
         if !isScriptKilled { scriptKillCallsAtStart = nil }
         if view.readFailure == nil { view.dropUnusedPrefetchedKeys() }
@@ -268,7 +300,7 @@ final class CrossShardCommand: CoordinatorTask {
 
     private func tryRequeueAsWrite() -> Bool {
         guard let onUnexpectedScriptWrite, !coordinator.isPresumedReadOnlyScript(command) else { return false }
-        if currentAttempt?.hasSentPrepares == false { currentAttempt?.releaseLocks() }
+        if let attempt = phase.attempt, !attempt.hasSentPrepares { attempt.releaseLocks() }
         coordinator.unregister(task: taskNumber)
         onUnexpectedScriptWrite()
         return true
@@ -285,9 +317,9 @@ final class CrossShardCommand: CoordinatorTask {
         coordinator.shardLinks.checkAvailability(Set(locks.keys).union(others).sorted(), alwaysProbes: usesWholeKeyspace) {
             [self] failure in
             if let failure { return handleSetback(AttemptSetback(failure), releasing: attempt) }
-            waitReason = .lockedKeys
+            phase = .awaitingLocks(attempt)
             attempt.acquireLocks(locks, expectedRunTime: longestExecutionTime) { [self] setback in
-                waitReason = .answersFromShards
+                phase = .awaitingShards(attempt)
                 if let setback { handleSetback(setback, releasing: attempt) } else { then() }
             }
         }
@@ -318,12 +350,11 @@ final class CrossShardCommand: CoordinatorTask {
             }
         case .silentShards(let shards):
             onUnresponsiveShard.take()?()
-            waitReason = .unresponsiveShard
+            if let attempt = phase.attempt { phase = .awaitingSilentShard(attempt) }
             guard !isOver else { return finish(.shardNotAnswering) }
             coordinator.shardLinks.checkAvailability(shards) { [self] failure in if let failure { finish(failure) } else { beginAttempt() }
             }
         case .retryLater(let reply):
-
             if case .failed(.busy) = reply, mayWrite { wasBlockedByScript = true }
             // Even past the command's deadline, keep retrying for `keyHandOverTimeout` after the first refusal, so that moving keys can
             // reach their new shard. The command may have used up its own time in a queue.
