@@ -141,25 +141,25 @@ let package = Package(
         library("Data/Scripting", ["Replica", "RESPWriter", "CLua"]),
         library("Server/Routing", ["Replica"]),
         library("Server/Gateway", ["Measurements", "Loops", "Sockets", "Encryption", "Scripting", "Routing"]),
-        library("Server/ClusterFile", ["Gateway", "Yams"]),
+        library("Server/ClusterFile", ["ShardState", "Encryption", "Yams"]),
         library("Server/Status", ["Transport", "ClusterFile", "Logging"]),
         library("Server/NodeDirectory", ["Storage", "Status"]),
         library("Server/StatusPage", resources: [.embedInCode("files")]),
-        library("Server/Node", ["Processes", "HTTP", "NodeDirectory", "StatusPage"]),
+        library("Server/Node", ["Processes", "HTTP", "Gateway", "NodeDirectory", "StatusPage"]),
         // The only target with a public interface.
         library("Server/Decree", ["Node", "ServiceLifecycle"]),
 
         // Only Launch needs Node. The other tools are compiled beside it.
-        library("Tools/Client", ["Processes", "Status"]),
-        library("Tools/Import", ["Client"]),
-        library("Tools/Backup", ["NodeDirectory", "Client"]),
+        library("Tools/Client", ["Processes", "RESPWriter", "Status"]),
+        library("Tools/Import", ["Gateway", "Client"]),
+        library("Tools/Backup", ["Gateway", "NodeDirectory", "Client"]),
         library("Tools/Inspection", ["Backup"]),
         library("Tools/Undo", ["Import", "Inspection"]),
         library("Tools/Operator", ["Client"]),
         library("Tools/Launch", ["Node", "Client"], unoptimized),
         .systemLibrary(name: "DecreeCEpoll", path: "Sources/Tools/CEpoll"),
         // A client of any server: it knows the protocol on the wire, and nothing of what is behind it.
-        library("Tools/Bench", ["Processes", "ClusterFile", "CEpoll", "ArgumentParser", "DequeModule"]),
+        library("Tools/Bench", ["Processes", "RESPWriter", "ClusterFile", "CEpoll", "ArgumentParser", "DequeModule"]),
         program("Tools/DecreeCLI", ["Undo", "Operator", "Launch", "Bench"], unoptimized),
 
         library("Verification/Linearizability"),

@@ -93,10 +93,7 @@ import Testing
             try ClusterFile.parse(Self.good + "users: user a on #12 +@all\n", file: "c")
         }
         #expect(cut?.text == "users: write 'users: |', and each user on a line below, indented")
-        let wrong = #expect(throws: ConfigurationProblem.self) {
-            try ClusterFile.parse(Self.good + "users: |\n  user a off\n  user b +none\n", file: "c")
-        }
-        #expect(wrong?.description == "c:11: users: user b: '+none': there is no such command or category")
+
     }
 
     @Test func aFolderOfCertificatesIsEnoughToEncrypt() throws {

@@ -32,13 +32,6 @@ import Testing
         }
     }
 
-    @Test func parsingNeedsNoSecretButChecksTheRule() throws {
-        _ = try parse("users: |\n  user a on password-env=NEVER_SET password-file=/never/there")
-        for rule in ["password-env=", "password-env=${A}", "password-file=", "nopass (password-env=A)"] {
-            #expect(throws: ConfigurationProblem.self) { try parse("users: |\n  user a on \(rule)") }
-        }
-    }
-
     @Test func aSecretFileHasOneLineAsAnyEditorSavesIt() throws {
         for text in [" a b", " a b\n", " a b\r\n", "\u{FEFF} a b\r\n\r\n"] { #expect(try secret(Array(text.utf8)) == " a b") }
         #expect(try secret([0xFF, 0xFE, 97, 0, 13, 0, 10, 0]) == "a")
@@ -87,15 +80,5 @@ import Testing
 
     @Test func anotherPasswordIsOtherAccess() throws {
         #expect(try !file("users: |\n  user a on >x").hasAccess(of: file("users: |\n  user a on >y")))
-    }
-
-    @Test(arguments: [
-        "a on sesame", "a on #sesame", "a on > sesame", "a on >open -sesame", "a on '>sesame'", "a on password=sesame",
-        "a on password-env=sesame!", "a on (+get >sesame", "a on +get>sesame", ">sesame on", "a>sesame bad",
-        "a off\nreads: lease\n  user b on >sesame", "a off\nuser b on >sesame ~b: c",
-    ])
-    func anErrorShowsNoMistypedPassword(line: String) throws {
-        let error = try #require(throws: ConfigurationProblem.self) { try parse("users: |\n  user \(line)") }
-        #expect(!error.description.contains("sesame"))
     }
 }

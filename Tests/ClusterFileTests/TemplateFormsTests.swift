@@ -67,7 +67,6 @@ import Testing
     @Test(arguments: [
         ("  s:", "\ts:", "c:5: has a tab in column 1"), ("cluster: ", "cluster:\u{A0}", "c:1: has a no-break space (U+00A0) in column 9"),
         ("shards", "\u{200B}shards", "c:4: has a zero-width space (U+200B) in column 1"),
-        ("user a", "user\u{2003}a", "c:7: has an invisible character (U+2003) in column 7"),
     ])
     func anInvisibleCharacterIsNamedIfItIsTheCause(plain: String, pasted: String, start: String) {
         let valid = text("users: |\n  user a off").replacing("nodes:", with: "nodes: #\tharmless\u{A0}")

@@ -1,4 +1,3 @@
-import DecreeGateway
 import DecreeSharding
 import Yams
 
@@ -25,7 +24,7 @@ extension ClusterFile {
         return settings
     }
 
-    /// `users: |` and a line for each, or `users-file: PATH`.
+    /// `users: |` and a line for each, or `users-file: PATH`. A node checks the lines when it reads its users.
     static func users(from fields: inout YAMLFields) throws(ConfigurationProblem) -> UsersSource? {
         if let field = ["users", "users-file"].first(where: fields.isNull) {
             throw fields.problem(field, "has no value: fill it in, or leave the field out")
@@ -40,9 +39,6 @@ extension ClusterFile {
             throw fields.problem("users", "write 'users: |', and each user on a line below, indented")
         }
         let firstLine = (fields.problem("users", "").line ?? 0) + (style == .literal || style == .folded ? 1 : 0)
-        do { _ = try Users.passwordSources(in: text) } catch {
-            throw ConfigurationProblem(file: fields.file, line: firstLine + error.lineNumber - 1, text: "users: \(error.message)")
-        }
         return .text(text, firstLine: firstLine)
     }
 }

@@ -1,4 +1,4 @@
-import DecreeGateway
+import DecreeEncryption
 import DecreeSharding
 
 /// The passwords and hashes that stand in a cluster file.
@@ -24,7 +24,18 @@ extension ParsedFile {
     package func write(to path: String) throws(ExitFailure) { try OutputFile.write(text, to: path, mode: hasSecrets ? 0o600 : 0o640) }
 
     private var usersText: String? { if case .text(let text, _)? = cluster.users { text } else { nil } }
-    private var hashedUsers: [[String]]? { usersText.map(Users.linesWithHashedPasswords) }
+    private var hashedUsers: [[String]]? { usersText.map(Self.linesWithHashedPasswords) }
+
+    /// Splits the text of an ACL file into lines of words, and replaces each plaintext password by its hash. The result defines the same
+    /// users without revealing their passwords.
+    private static func linesWithHashedPasswords(of text: String) -> [[String]] {
+        text.split(whereSeparator: \.isNewline).filter { line in (line.first { !$0.isWhitespace } ?? "#") != "#" }.map { line in
+            line.split { $0 == " " || $0 == "\t" }.enumerated().map { index, word -> String in
+                guard index >= 2, word.first == ">" || word.first == "<" else { return String(word) }
+                return (word.first == ">" ? "#" : "!") + Array(word.dropFirst().utf8).withUnsafeBytes(passwordHash)
+            }
+        }
+    }
 
     /// The words that may be rules. A line that is commented out still has its password.
     private var ruleWords: [Substring] {

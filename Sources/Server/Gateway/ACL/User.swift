@@ -1,4 +1,4 @@
-import Crypto
+import DecreeEncryption
 import DecreeRESP
 import DecreeRows
 
@@ -33,11 +33,7 @@ package final class User: Sendable {
     }
 
     func acceptsPassword(_ password: UnsafeRawBufferPointer) -> Bool {
-        isEnabled && (acceptsAnyPassword || passwordHashes.contains(Self.passwordHash(password)))
-    }
-
-    static func passwordHash(_ password: UnsafeRawBufferPointer) -> String {
-        SHA256.hash(data: password).map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
+        isEnabled && (acceptsAnyPassword || passwordHashes.contains(passwordHash(password)))
     }
 
     /// Returns why this user may not run the request, or nil if one of the selectors allows it.
@@ -117,7 +113,7 @@ struct UserDefinition {
         let rest = String(rule.dropFirst())
         switch rule.first {
         case ">", "<":
-            let hash = Array(rest.utf8).withUnsafeBytes(User.passwordHash)
+            let hash = Array(rest.utf8).withUnsafeBytes(passwordHash)
             addOrRemovePasswordHash(hash, adds: rule.first == ">")
         case "#", "!":
             guard rest.utf8.count == 64, rest.allSatisfy({ "0123456789abcdef".contains($0) }) else {
@@ -181,7 +177,7 @@ extension UserDefinition {
         guard let source = try PasswordSource(rule: rule) else { return try apply(rule) }
         let password: String
         do { password = try read(source) } catch { throw RuleProblem("\(error)") }
-        addOrRemovePasswordHash(Array(password.utf8).withUnsafeBytes(User.passwordHash), adds: true)
+        addOrRemovePasswordHash(Array(password.utf8).withUnsafeBytes(passwordHash), adds: true)
     }
 
     /// Returns the words of a line with each parenthesized selector joined into a single word, so that it can be applied as one rule.

@@ -58,17 +58,6 @@ package struct Users: Sendable {
         return sources
     }
 
-    /// Splits the text of an ACL file into lines of words, and replaces each plaintext password by its hash. The result defines the same
-    /// users without revealing their passwords.
-    package static func linesWithHashedPasswords(of text: String) -> [[String]] {
-        text.split(whereSeparator: \.isNewline).filter { line in (line.first { !$0.isWhitespace } ?? "#") != "#" }.map { line in
-            line.split { $0 == " " || $0 == "\t" }.enumerated().map { index, word -> String in
-                guard index >= 2, word.first == ">" || word.first == "<" else { return String(word) }
-                return (word.first == ">" ? "#" : "!") + Array(word.dropFirst().utf8).withUnsafeBytes(User.passwordHash)
-            }
-        }
-    }
-
     /// Returns a copy in which the given users are added or replaced. A nil value deletes the user of that name.
     func replacingUsers(_ changed: [String: User?]) -> Users {
         var users: [String: User] = byName

@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeEncryption
 import DecreeRESP
 import DecreeRouting
 import NIOCore
@@ -108,7 +109,7 @@ enum ACLCommands {
     /// other nodes or stored, and allows passwords that are not valid UTF-8.
     private static func ruleWithHashedPassword(_ arguments: Arguments, _ index: Int) throws -> String {
         guard let first = arguments[index].first, "><".utf8.contains(first) else { return try utf8Argument(arguments, index) }
-        return (first == UInt8(ascii: ">") ? "#" : "!") + User.passwordHash(UnsafeRawBufferPointer(rebasing: arguments[index].dropFirst()))
+        return (first == UInt8(ascii: ">") ? "#" : "!") + passwordHash(UnsafeRawBufferPointer(rebasing: arguments[index].dropFirst()))
     }
 
     /// Handles `AUTH [user] password`. If `default` has no password, this behaves as Redis does: `AUTH default password` always succeeds,
