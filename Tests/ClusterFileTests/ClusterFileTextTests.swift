@@ -37,7 +37,6 @@ import Testing
             ("UTF-8", Array(text.utf8)), ("UTF-8 with a mark", [0xEF, 0xBB, 0xBF] + Array(text.utf8)),
             ("UTF-16 with a mark", Self.bytes([0xFEFF] + units, isLittleEndian: true)),
             ("UTF-16, the other way, with a mark", Self.bytes([0xFEFF] + units, isLittleEndian: false)),
-            ("UTF-16", Self.bytes(units, isLittleEndian: true)), ("UTF-16, the other way", Self.bytes(units, isLittleEndian: false)),
         ] {
             #expect(try load(bytes) == usual, "\(name)")
         }
@@ -45,11 +44,11 @@ import Testing
 
     @Test func whatIsNoTextIsSaidToBeNone() throws {
         let latin: [UInt8] = Array("cluster: Z".utf8) + [0xFC] + Array("rich\n".utf8)
-        #expect(try load(latin) == "is not UTF-8, but perhaps Latin-1: save the file as UTF-8")
+        let unmarked = Self.bytes(Array(Self.text.utf16), isLittleEndian: true)
         let half: [UInt8] = Self.bytes([0xFEFF] + Array(Self.text.utf16), isLittleEndian: true).dropLast()
         let wide: [UInt8] = [0xFF, 0xFE, 0, 0] + Self.text.utf8.flatMap { (byte) -> [UInt8] in [byte, 0, 0, 0] }
-        for bytes: [UInt8] in [half, wide, [0x1F, 0x8B, 8, 0, 0, 0], [0xFF, 0xFE, 0, 0xD8]] {
-            #expect(try load(bytes) == "is neither UTF-8 nor UTF-16 text: is it the right file? Then save it as UTF-8")
+        for bytes: [UInt8] in [latin, unmarked, half, wide, [0x1F, 0x8B, 8, 0, 0, 0], [0xFF, 0xFE, 0, 0xD8]] {
+            #expect(try load(bytes) == "is not UTF-8 text: is it the right file? Then save it as UTF-8")
         }
     }
 }

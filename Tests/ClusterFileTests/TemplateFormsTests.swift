@@ -65,12 +65,13 @@ import Testing
     }
 
     @Test(arguments: [
-        ("  s:", "\ts:", "c:5: has a tab in column 1"), ("cluster: ", "cluster:\u{A0}", "c:1: has a no-break space (U+00A0) in column 9"),
-        ("shards", "\u{200B}shards", "c:4: has a zero-width space (U+200B) in column 1"),
+        ("  s:", "\ts:", "line 5 has a tab in column 1"),
+        ("cluster: ", "cluster:\u{A0}", "line 1 has a no-break space (U+00A0) in column 9"),
+        ("shards", "\u{200B}shards", "line 4 has a zero-width space (U+200B) in column 1"),
     ])
-    func anInvisibleCharacterIsNamedIfItIsTheCause(plain: String, pasted: String, start: String) {
+    func anInvisibleCharacterIsNamedIfItIsTheCause(plain: String, pasted: String, hint: String) {
         let valid = text("users: |\n  user a off").replacing("nodes:", with: "nodes: #\tharmless\u{A0}")
-        #expect(problem(valid.replacing(plain, with: pasted)) == start + ": type the line again, with plain blanks")
-        #expect(problem(valid + "reads: fast")?.hasPrefix("c:8: reads: 'fast' is not known") == true)
+        #expect(problem(valid.replacing(plain, with: pasted))?.hasSuffix(hint + ": type it again, with plain spaces") == true)
+        #expect(problem(valid + "reads: fast")?.contains("type it again") == false)
     }
 }

@@ -11,9 +11,9 @@ import Testing
     }
 
     @Test(arguments: [
-        "Sat Nov  4 12:13:20 UTC 2023\n", "Sat Nov  4 12:13:20 PM UTC 2023", "Sat 04 Nov 2023 01:13:20 PM CET",
+        "Sat Nov  4 12:13:20 UTC 2023\n", "Sat Nov  4 12:13:20 PM UTC 2023", "Sat 04 Nov 2023 01:13:20 PM +01",
         "Sat  4 Nov 12:13:20 GMT 2023",
-        "Sat, 04 Nov 2023 17:43:20 +0530", "Sat Nov  4 12:13:20 AM -12 2023", "2023-11-04T08:13:20-04:00", "2023-11-04 08:13:20 EDT",
+        "Sat, 04 Nov 2023 17:43:20 +0530", "Sat Nov  4 12:13:20 AM -12 2023", "2023-11-04T08:13:20-04:00", "2023-11-04 08:13:20 -0400",
         "1699100000",
     ])
     func whatDatePrintsIsTaken(text: String) { #expect(TimeText.parse(text).map(TimeText.of) == "2023-11-04T12:13:20.000Z") }

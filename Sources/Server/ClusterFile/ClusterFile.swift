@@ -38,10 +38,7 @@ package enum ClusterFile {
     /// `file` is the name that error messages use.
     package static func parse(_ text: String, file: String) throws(ConfigurationProblem) -> ClusterDescription {
         do { return try cluster(from: text, file: file) } catch {
-            throw InvisibleCharacters(in: text, file: file).explaining(error) { cleaned in
-                do throws(ConfigurationProblem) { _ = try cluster(from: cleaned, file: file) } catch { return error }
-                return nil
-            }
+            throw InvisibleCharacters(in: text, file: file).addingHint(to: error)
         }
     }
 

@@ -11,24 +11,16 @@ package struct InvisibleCharacters {
         self.firstLine = firstLine
     }
 
-    /// Returns `problem`, or one that names the characters that cause it. They count as its cause only if the text has another result
-    /// without them. `problemOf` parses a text, and returns nil if it is valid.
-    package func explaining(_ problem: ConfigurationProblem, problemOf: (String) -> ConfigurationProblem?) -> ConfigurationProblem {
-        let suspects: [Int] = lines.indices.filter { Self.names(in: lines[$0]) != nil }
-        func remains(afterCleaning count: Int) -> Bool {
-            var cleaned = lines
-            for index in suspects.prefix(count) { cleaned[index] = Self.cleaned(lines[index]) }
-            return problemOf(cleaned.joined(separator: "\n")) == problem
+    /// Adds a hint about the first invisible character that may cause `problem`. Comments, and tabs after the indentation, are harmless.
+    package func addingHint(to problem: ConfigurationProblem) -> ConfigurationProblem {
+        for (index, line) in lines.enumerated() {
+            let indentation = line.prefix { $0 == " " || $0 == "\t" }
+            let rest = line.dropFirst(indentation.count).replacing("\t", with: " ").replacing(/(^| )#.*/, with: "")
+            guard !rest.isEmpty, let names = Self.names(in: indentation + rest) else { continue }
+            let hint = "line \(firstLine + index) has \(names): type it again, with plain spaces"
+            return ConfigurationProblem(file: problem.file, line: problem.line, text: "\(problem.text); \(hint)")
         }
-        guard !suspects.isEmpty, !remains(afterCleaning: suspects.count) else { return problem }
-        // Bisect for the line that makes the difference, since earlier lines may have harmless tabs.
-        var (harmless, enough) = (0, suspects.count)
-        while enough - harmless > 1 {
-            let middle = (harmless + enough) / 2
-            if remains(afterCleaning: middle) { harmless = middle } else { enough = middle }
-        }
-        let index = suspects[harmless]
-        return Self.names(in: lines[index]).map { finding(at: index, "has \($0): type the line again, with plain blanks") } ?? problem
+        return problem
     }
 
     /// The warnings for a valid text. Tabs and comments get none.
@@ -54,11 +46,6 @@ package struct InvisibleCharacters {
     private static func isInvisible(_ scalar: Unicode.Scalar) -> Bool {
         guard !scalar.isASCII else { return scalar < " " || scalar == "\u{7F}" }
         return scalar.properties.isWhitespace || [.control, .format].contains(scalar.properties.generalCategory)
-    }
-
-    private static func cleaned(_ line: Substring) -> Substring {
-        let scalars = line.unicodeScalars.compactMap { isInvisible($0) ? ($0.properties.isWhitespace ? " " : nil) : $0 }
-        return Substring(Substring.UnicodeScalarView(scalars))
     }
 
     private static func name(of scalar: Unicode.Scalar) -> String {

@@ -99,10 +99,7 @@ struct UsersText {
 
     private func parsed<Value>(by parse: (String) throws(UsersFileError) -> Value) throws(ConfigurationProblem) -> Value {
         do { return try parse(text) } catch {
-            throw InvisibleCharacters(in: text, file: path, firstLine: firstLine).explaining(problem(error)) { cleaned in
-                do throws(UsersFileError) { _ = try parse(cleaned) } catch { return problem(error) }
-                return nil
-            }
+            throw InvisibleCharacters(in: text, file: path, firstLine: firstLine).addingHint(to: problem(error))
         }
     }
 
