@@ -1,6 +1,6 @@
 package import DecreeCommands
 package import DecreePaxos
-package import DecreeRows
+import DecreeRows
 package import DecreeShardState
 import DecreeSharding
 

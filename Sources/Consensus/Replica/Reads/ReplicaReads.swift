@@ -185,7 +185,7 @@ final class ReplicaReads {
             pipeline.pause()
             queue.pipelinesAwaitingExpiryInLog.append(pipeline)
             expiry.proposeClockTimeForWaitingRead()
-        case .locked where read.waitsForLocks && isWithinStalenessBound:
+        case .locked where read.waitsForLocks && replica.isWithinStalenessBound:
             pipeline.pause()
             queue.pipelinesAwaitingLocks.append(pipeline)
         case .takesLong:
