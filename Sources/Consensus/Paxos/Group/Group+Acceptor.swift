@@ -4,7 +4,7 @@ extension Group {
         guard isVoter else { return exchangeChosenSlots(with: candidate, at: message.from.previous, now, &output) }
         guard message.ballot.node == candidate else { return }
         if message.ballot == promised {
-            // This is a retry. The promise is durable already, or leaves once it is. It is cut into the same parts as before, whatever slot
+            // This is a retry. The promise is durable already, or is sent once it is. Split it into the same parts as before, whatever slot
             // the candidate asks from now, since parts of two answers may mix.
             if let durable = durability.lastPromise, case .promise(message.ballot, candidate, let from) = durable.claim {
                 sendPromise(message.ballot, to: candidate, from: from, restingOn: durable, received: message.received, &output)
@@ -33,8 +33,8 @@ extension Group {
         if chosenUpTo > slot { handle(Fetch(from: slot.next, through: chosenUpTo), from: candidate, &output) }
     }
 
-    /// This replica promises no other ballot while a lease may be in force: one that it holds, one that it has granted, or one that it may
-    /// have granted before a restart.
+    /// False while a lease may be in force: one that this replica holds, one that it has granted, or one that it may have granted before a
+    /// restart.
     private func mayPromise(_ message: Prepare, _ now: Instant) -> Bool { !leaseHolds(at: now) && grant.allows(message, at: now) }
 
     /// Sends the parts of the promise that `received` asks for (see `Prepare.received`).
@@ -52,8 +52,8 @@ extension Group {
         }
     }
 
-    /// The accepted entries from `from` on, in parts of a message's size. If there are none, the only part is empty. An empty part also
-    /// precedes long ones. It overtakes them, and tells the candidate to wait.
+    /// The accepted entries from `from` on, split into parts that fit into a message. If there are none, the only part is empty. Long parts
+    /// are preceded by an empty one, which arrives sooner and tells the candidate to wait.
     private func promiseParts(from: Slot) -> [[SlottedEntry]] {
         var parts: [[SlottedEntry]] = [[]]
         var partBytes = 0
@@ -95,14 +95,15 @@ extension Group {
         learn(chosenUpTo: message.chosenUpTo, now)
     }
 
-    /// A leader proposes at most α slots beyond its chosen index, and this replica may be another α behind that. Leaders also stay well below
-    /// the limit on bytes. A replica that reaches either limit lacks chosen slots, and fetches them before it accepts more.
+    /// Whether this replica has capacity to accept up to `slot`. A leader proposes at most α slots beyond its chosen index, and this
+    /// replica may be another α behind that. Leaders also stay well below the byte limit. A replica that reaches either limit lacks chosen
+    /// slots, and fetches them before it accepts more.
     private func mayAccept(_ slot: Slot) -> Bool {
         tableHasCapacity && chosenUpTo.distance(to: slot) <= 2 * settings.alpha
             && (slot <= log.last || log.byteCount <= 4 * settings.heldBytesMax)
     }
 
-    /// Asks the leader for dropped entries once there is room for them. By then the leader has backed off, and rarely resends.
+    /// Asks the leader to resend dropped entries once there is capacity. By then the leader has backed off, and rarely resends unasked.
     mutating func requestDroppedEntries(from leader: NodeID, _ now: Instant, _ output: inout Output) {
         guard acceptor.upTo < acceptor.droppedUpTo, mayAccept(acceptor.droppedUpTo) else { return }
         resendAcknowledgement(hasGap: true, to: leader, &output)
@@ -115,13 +116,14 @@ extension Group {
         durability.hold(.accept(acceptor.accepted))
     }
 
-    /// Entries that came before a restart, by fetch or by snapshot have no acknowledgement at this ballot. A new sync provides one.
+    /// Makes sure that an acknowledgement at this ballot exists or is being written. Entries that came by fetch, by snapshot or before a
+    /// restart have none.
     mutating func ensureAcknowledgement(_ now: Instant, _ output: inout Output) {
         guard durability.acknowledgement.ballot != acceptor.ballot, !durability.isAcceptancePending(at: acceptor.ballot) else { return }
         writeAcceptance(now, &output)
     }
 
-    /// Sends nothing before a write of this ballot is synced. That write's receipt sends the first acknowledgement.
+    /// Resends the last durable acknowledgement. Does nothing until a write of this ballot is synced, whose receipt sends the first one.
     private func resendAcknowledgement(hasGap: Bool, to leader: NodeID, _ output: inout Output) {
         guard let durable = durability.lastAcceptance, case .accept(let message) = durable.claim, message.ballot == acceptor.ballot
         else { return }

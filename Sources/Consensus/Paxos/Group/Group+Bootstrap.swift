@@ -61,14 +61,14 @@ extension Group {
         }
     }
 
-    /// A follower that has just started waits for a heartbeat. The delay lets the other peers end their handshakes too.
+    /// Sends the next heartbeat early, for a follower that has just started. The delay lets the other peers finish their handshakes too.
     mutating func greetFollower(_ now: Instant) { leadership?.hastenHeartbeat(to: now + settings.heartbeatInterval / 5) }
 
     /// Learns from a peer with a newer configuration whether this replica is still a member.
     private mutating func checkMembership(
         against members: [Configuration.Member], in envelope: Envelope, _ now: Instant, _ output: inout Output
     ) {
-        // No leader tells a former member what is chosen. It has asked for votes, and this is the answer.
+        // A former member does not hear from any leader. It has asked for votes, and this introduction is the answer.
         let isFormer =
             envelope.configuration == chosen.newest?.number && chosen.newest?.member(identity.node) == nil && election.leader == nil
             && chosen.isMember(identity.memberID)
@@ -79,7 +79,7 @@ extension Group {
         guard own?.memberID == identity.memberID else {
             return loseMembership(.reported(by: envelope.from.node, naming: own), now, &output)
         }
-        // The configuration names this life, so it belongs to this replica's own group.
+        // The configuration lists this incarnation, so it belongs to this replica's own group.
         peers.include(newer: Configuration(number: envelope.configuration, members: members))
     }
 
@@ -113,7 +113,7 @@ extension Group {
         for node in bootstrap.firstPeers { introduce(to: node, wantsAnswer: true, &output) }
     }
 
-    /// Stops voting for good. This replica's promises are gone, and only its replacement by the group makes it safe again.
+    /// Stops voting permanently. This replica has lost its promises, so it is safe again only once the group has replaced it.
     mutating func loseMembership(_ reason: NonMemberReason, _ now: Instant, _ output: inout Output) {
         guard stage != .notMember else { return }
         leadership = nil

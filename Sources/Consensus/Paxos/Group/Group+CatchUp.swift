@@ -59,8 +59,8 @@ extension Group {
         durability.hold(.store(from: first, upTo: last))
         acceptChosenSlots(now, &output)
         extendCandidacy(withProgress: true, now)
-        // Under steady writes, announced slots alone would keep a distant follower too far behind for any `accept`, for ever. So after a
-        // long run it asks for more, until an `accept` continues what it has fetched.
+        // Under steady writes, fetching only the announced slots would forever keep a distant follower too far behind for any `accept`. So
+        // after a long run it asks for more, until an `accept` continues what it has fetched.
         let isChasing: Bool = node == election.leader && stored.count >= CatchUp.longRunEntries
         let ahead: Slot = last.advanced(by: 2 * settings.alpha)
         if catchUp.received(from: node, isFollowed: message.isFollowed, chosenUpTo: chosenUpTo, settings, at: now) {
@@ -85,8 +85,8 @@ extension Group {
     }
 
     /// Handles a message from a member of `Peers.newerConfiguration`. This replica was away while members were replaced, so it lacks the
-    /// slots that made the sender a member. It ignores the sender's votes until it has fetched those slots (docs/internals/membership.md, "Members that
-    /// were away").
+    /// slots that made the sender a member. It ignores the sender's votes until it has fetched those slots
+    /// (docs/internals/membership.md, "Members that were away").
     mutating func receive(fromNewMember envelope: Envelope, _ now: Instant, _ output: inout Output) {
         let sender = envelope.from.node
         switch envelope.message {

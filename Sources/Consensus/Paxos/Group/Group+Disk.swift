@@ -4,13 +4,13 @@ extension Group {
     /// How long this replica's syncs take, if its disk counts as slow.
     package var slowSyncTime: TimeSpan? { disk.slowTime }
 
-    /// How long the ledger has owed a sync, if that is beyond the limit.
+    /// How long the ledger has been waiting for a sync. Nil unless that exceeds the stall limit.
     package func ledgerStall(at now: Instant) -> TimeSpan? {
         guard let since = durability.unsyncedSince, now - since > settings.stallLimit(holding: log.byteCount) else { return nil }
         return now - since
     }
 
-    /// A hung disk completes no sync that could be measured.
+    /// The sync time to report. A stalled ledger reports at least the stall limit, since a hung disk completes no sync to measure.
     func reportedSyncTime(at now: Instant) -> TimeSpan { max(commitTime, ledgerStall(at: now) == nil ? .zero : settings.stallLimit) }
 
     /// How long a write waits for this replica: for its disk, or for its starving node to run.
@@ -24,12 +24,13 @@ extension Group {
 
     var diskProbeDueAt: Instant { durability.unsyncedSince == nil ? disk.probeDueAt : .distantFuture }
 
-    /// Writes the promise again, which changes nothing and takes a sync.
+    /// Probes the disk when due, by writing the promise again. That changes nothing, but needs a sync.
     mutating func tickDiskProbe(_ now: Instant, _ output: inout Output) {
         if now >= diskProbeDueAt { write(promise: promised, now, &output) }
     }
 
-    /// A follower that reports no sync time does not count. Its release would hand leadership back.
+    /// Whether this leader's disk is slow, and the follower's is at least three times as fast. False for a follower that reports no sync
+    /// time: it runs an older release, which would hand leadership back.
     func hasFasterDisk(_ follower: Follower) -> Bool {
         guard let own = disk.slowTime, disk.suspectedSince != nil, let other = follower.syncTime else { return false }
         return other * 3 <= own
@@ -44,7 +45,8 @@ extension Group {
 
     var isStarving: Bool { settings.starvation >= BackoffFactor.timeouts.maximum }
 
-    /// The factor is half of the one in `hasFasterDisk`, so that varying times do not move leadership back and forth.
+    /// Whether the follower's disk is slow, and takes over 1.5 times as long as this replica. That is half the factor in `hasFasterDisk`,
+    /// so that varying times do not move leadership back and forth.
     func hasSlowerDisk(_ follower: Follower) -> Bool {
         follower.syncTime.map { $0 >= DiskHealth.slowSync && $0 * 2 > commitTime * 3 } ?? false
     }

@@ -1,6 +1,7 @@
 /// Pre-vote and phase 1 on the candidate's side.
 extension Group {
-    /// A leader reads from its table, and proposes above its chosen index. So it needs a full table that is up to date with its own log.
+    /// Whether this replica can lead. A leader reads from its table, and proposes above its chosen index. So it needs a full table that is
+    /// up to date with its own log.
     private var mayLead: Bool { isVoter && !isWitness && catchUp.snapshot == nil && table.isRolledForward }
 
     /// When this replica becomes a candidate, unless a leader contacts it first.
@@ -21,14 +22,14 @@ extension Group {
         } else if now >= candidacy.endsAt {
             election.noteTimeout(of: candidacy)
             endCandidacy(now)
-            // Parts do not reach this replica. Another candidate may have better links, so this one backs off.
+            // The parts of a promise or fetch are not arriving. Another candidate may have better links, so back off.
             if now >= candidacy.progressAt + settings.transferTimeout { election.backOff(until: now + settings.electionTimeout * 2) }
         } else if now >= candidacy.deadline {
             requestVotes(now, &output)
         }
     }
 
-    /// The next candidacy waits only for a new jitter, so that two candidates do not collide again.
+    /// Gives up the candidacy. The next one waits only for a new jitter, which keeps two candidates from colliding again.
     private mutating func endCandidacy(_ now: Instant) {
         candidacy = nil
         election.reset(at: now - settings.electionTimeout)
@@ -90,20 +91,22 @@ extension Group {
         let isGranted: Bool = isPossible && now >= grantsPreVotesAt
         send(.preVoteReply(PreVoteReply(ballot: message.ballot, isGranted: isGranted, promised: promised)), to: candidate, &output)
         if isPossible, !isGranted, grantsPreVotesAt < now + settings.voteRetryInterval { election.earlyPreVote = message }
-        // Of two replicas whose pre-votes have crossed, only one goes on.
-        // A far one has to wait for its answers, since they tell it how long an election takes.
+        // If two replicas' pre-votes cross, only one continues. But a distant candidate has to wait for its answers, since they tell it how
+        // long an election takes.
         let isYoung: Bool = candidacy.map { $0.isPreVoting && now < $0.progressAt + settings.electionTimeout } ?? false
         guard isGranted, candidacy == nil || isYoung && rank(of: candidate) > rank(of: identity.node) else { return }
         if settings.backsOff, election.yield(at: now, settings) { candidacy = nil }
     }
 
-    /// After a start, a live leader needs time to make contact. It sends a heartbeat as soon as it has answered the handshake.
+    /// From when this replica grants pre-votes. After a start, it gives a live leader time to make contact. That leader sends a heartbeat
+    /// as soon as it has answered the handshake.
     private var grantsPreVotesAt: Instant {
         let isIntroduced: Bool = handshake.isRequired && peers.haveAllAnswered
         return max(election.expiresAt(settings), max(grant.endsAt, isIntroduced ? .zero : election.startupEndsAt))
     }
 
-    /// Incarnations are random, so the shards of a lost node spread over the survivors.
+    /// Breaks a tie between candidates: the preferred leader wins, else the higher incarnation. Incarnations are random, so the shards of a
+    /// lost node spread over the survivors.
     private func rank(of node: NodeID) -> UInt64 { node == preferredLeader ? .max : configuration?.member(node)?.incarnation.rawValue ?? 0 }
 
     var earlyPreVoteDueAt: Instant { election.earlyPreVote == nil ? .distantFuture : grantsPreVotesAt }
@@ -112,7 +115,8 @@ extension Group {
         if now >= earlyPreVoteDueAt, let message = election.earlyPreVote.take() { answer(message, now, &output) }
     }
 
-    /// The candidate that has this replica's promise is still in phase 1. A second candidate would only force it to start over.
+    /// Postpones this replica's election while the candidate that it has promised is in phase 1. A second candidate would only force that
+    /// one to start over.
     private mutating func waitForCandidate(_ now: Instant) {
         election.extend(from: now)
         if candidacy?.isPreVoting == true { candidacy = nil }
@@ -120,7 +124,7 @@ extension Group {
 
     mutating func handle(_ message: PreVoteReply, from voter: MemberID, _ now: Instant, _ output: inout Output) {
         election.observe(message.promised)
-        // Pre-votes repeat their ballot, so only a grant between two of them is certainly late.
+        // Successive pre-votes reuse their ballot, so a grant is certainly late only if it arrives between two candidacies.
         if candidacy == nil, message.isGranted { election.noteLateAnswer(to: message.ballot, isPreVote: true, at: now, settings) }
         if candidacy?.isPreVoting == false, message.promised == candidacy?.ballot, waitsForParts {
             extendCandidacy(withProgress: false, now)
@@ -134,7 +138,7 @@ extension Group {
         startPhaseOne(releasing: nil, now, &output)
     }
 
-    /// Makes the ballot durable before any `prepare` leaves, so that this replica does not reuse it after a restart.
+    /// Starts phase 1. The ballot is made durable before any `prepare` is sent, so that this replica does not reuse it after a restart.
     mutating func startPhaseOne(releasing release: Handover?, _ now: Instant, _ output: inout Output) {
         let ballot = election.nextBallot(above: promised, of: identity.node)
         election.reset(at: now)
@@ -176,7 +180,7 @@ extension Group {
     }
 
     /// Ends phase 1 once the promises of a quorum are complete, and this replica has every slot that this quorum knows to be chosen. It
-    /// fetches from an acceptor that is ahead. It does not wait for that one if the others are a quorum, since that one may have lost the slots.
+    /// fetches from an acceptor that is ahead. It does not wait for that one if the others are a quorum, since it may have lost the slots.
     mutating func leadIfPromised(_ now: Instant, _ output: inout Output) {
         guard let candidacy, case .preparing(_?) = candidacy.phase, !candidacy.awaitsHolders else { return }
         let complete = candidacy.promises.filter(\.isComplete)

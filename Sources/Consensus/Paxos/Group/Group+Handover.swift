@@ -1,8 +1,8 @@
 /// Moves leadership without an outage. The leader takes no new commands, and waits until everything is chosen and the target has
 /// acknowledged it. Then it gives up its lease, and asks the target to become a candidate (Ongaro's thesis, §3.10).
 extension Group {
-    /// Leadership moves to a follower with more reach, else away from a slow disk or a starving node, else to the preferred leader, else
-    /// away from a full disk.
+    /// Cancels an overdue handover, or begins one. Leadership moves to a follower with more reach, else away from a slow disk or a starving
+    /// node, else to the preferred leader, else away from a full disk.
     mutating func tickHandover(_ now: Instant, _ output: inout Output) {
         guard let current = leadership else { return }
         if let handover = current.handover {
@@ -54,12 +54,12 @@ extension Group {
         stepDown(reason, now, &output)
     }
 
-    /// Gives up the lease first. From here on, this replica neither reads nor proposes under its ballot. So the replicas that granted the
-    /// lease may promise the target's ballot.
+    /// Gives up the lease, and then sends the handover. From here on, this replica neither reads nor proposes under its ballot. So the
+    /// replicas that granted the lease may promise the target's ballot.
     private mutating func release(to target: NodeID, _ now: Instant, _ output: inout Output) {
         guard let release = leadership?.release else { return }
         if let roundTrip = farRoundTrip(to: target) {
-            // The target's first heartbeat arrives after two round trips. Nobody else is to stand for election before.
+            // The target's first heartbeat arrives after two round trips. No other replica should campaign before then.
             let span: TimeSpan = settings.lease * timeoutFactor() + roundTrip * 2
             sendHeartbeats(now, askingFor: span, &output)
             grant.extend(for: release.ballot, until: now + span)
@@ -68,7 +68,7 @@ extension Group {
         send(.handover(release), to: target, &output)
     }
 
-    /// The round trip to a follower. Nil if the usual timeouts leave it enough time for its election.
+    /// The round trip time to a distant follower. Nil if the follower is near enough to be elected within the usual timeouts.
     private func farRoundTrip(to node: NodeID) -> TimeSpan? {
         guard let time = leadership?.follower(at: node)?.roundTrip, time > settings.candidacyTimeout / 3 else { return nil }
         return min(time, settings.roundTripMax)
@@ -82,8 +82,8 @@ extension Group {
         canLead(follower) && follower.hasFreeSpace && follower.keepsUp(at: now, settings)
     }
 
-    /// A starving leader reads every reply late, so no follower has replied "just now". But a report from before the group was quiescent
-    /// would hide that the follower starves too.
+    /// Like `isFit`, but allows older replies, since a starving leader reads every reply late. The report must still be recent: one from
+    /// before the group was quiescent would hide that the follower starves too.
     private func isFitForStarvingLeader(_ follower: Follower, _ now: Instant) -> Bool {
         canLead(follower) && follower.hasFreeSpace && follower.isCurrent && follower.hasReported(within: settings.peerTimeout, at: now)
     }
@@ -96,7 +96,7 @@ extension Group {
         leadership?.followers.filter { isLiveSuccessor($0, now) }.max { rank($0) < rank($1) }?.node
     }
 
-    /// A table that can answer counts most, then reach, then free disk space, then the speed of the disk.
+    /// Ranks a possible successor. An up-to-date table counts most, then reach, then free disk space, then the speed of the disk.
     private func rank(_ follower: Follower) -> (fitness: Int, acknowledged: Slot, order: Int) {
         let canAnswer = follower.appliedUpTo.distance(to: appliedUpTo) <= settings.alpha
         let diskFitness: Int = (follower.hasFreeSpace ? 2 : 0) + (follower.syncTime ?? .zero < DiskHealth.slowSync ? 1 : 0)
@@ -106,15 +106,15 @@ extension Group {
 
     // MARK: Reach
 
-    /// How many voters this replica has streams with in both directions, itself included. 0 before the bootstrap. Forwarded commands and large
-    /// messages need streams, while heartbeats may still pass as datagrams (docs/internals/leadership.md, "Reach").
+    /// How many voters this replica has streams with in both directions, itself included. 0 before the bootstrap. Forwarded commands and
+    /// large messages need streams, while heartbeats may still pass as datagrams (docs/internals/leadership.md, "Reach").
     var reach: Int { chosen.newest?.members.count { $0.isVoter && ($0.node == identity.node || streams.contains($0.node)) } ?? 0 }
 
-    /// A successor with less reach would hand leadership back.
+    /// False if the follower has less reach than this leader, since it would hand leadership back.
     private func reachesEnough(_ follower: Follower) -> Bool { follower.reach == 0 || follower.reach >= reach }
 
-    /// Returns true if a handover has begun. The follower must have reached more voters for a while, because one end of a restored stream
-    /// notices it before the other, and an overloaded node reads its echoes late.
+    /// Begins a handover to a follower that reaches more voters, and returns whether it did. The follower must have done so for a while,
+    /// because one end of a restored stream notices it before the other, and an overloaded node reads its echoes late.
     private mutating func handOverForReach(_ now: Instant, _ output: inout Output) -> Bool {
         let better = leadership?.followers.filter { follower in
             isLiveSuccessor(follower, now) && follower.hasFreeSpace

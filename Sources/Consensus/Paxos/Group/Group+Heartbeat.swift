@@ -13,7 +13,7 @@ extension Group {
         }
         let heardAt = max(confirmedAt ?? current.since, current.since)
         if heardAt > current.since, heardAt > now - settings.usualTimeout { election.noteNearQuorum() }
-        // On a crowded node late replies wait in its own queue, and an election would only add to that.
+        // On a node with many active leaders, late replies wait in its own queue, and an election would only add to the load.
         let silenceMax: TimeSpan = settings.usualTimeout * 2 * max(isCrowded ? 5 : 1, longEntryFactor()) + settings.addedTime
         if now - heardAt > silenceMax + election.allowance, heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
@@ -24,14 +24,14 @@ extension Group {
         if now >= current.nextHeartbeat { sendHeartbeats(now, isCrowded: isCrowded, &output) }
     }
 
-    /// How many times longer than usual a replica may be silent, by the back-off or while long entries are in flight.
+    /// How many times longer than usual a replica may be silent, because of back-off or because long entries are in flight.
     func timeoutFactor(expecting byteCount: Int = 0) -> Int64 { max(settings.backoff, longEntryFactor(expecting: byteCount)) }
 
     private func longEntryFactor(expecting byteCount: Int = 0) -> Int64 {
         Int64(min(1 + (log.longByteCount + byteCount) / Settings.longEntryBytes, 10))
     }
 
-    /// Asks a quorum at once for the proof of leadership that a read waits for, unless a heartbeat has just left.
+    /// Immediately asks a quorum to confirm leadership for a waiting read, unless a heartbeat has just been sent.
     mutating func confirmLeadership(_ now: Instant, _ output: inout Output) {
         if let end = leaseEnd, end <= now { leadership?.leaseSpans.noteLapse(at: end) }
         if let sentAt = leadership?.lastHeartbeat, sentAt < now { sendHeartbeats(now, &output) }
@@ -46,7 +46,7 @@ extension Group {
         leadership?.invalidateLease(before: since)
     }
 
-    /// - Parameter longGrant: how long the followers are to hold no election, if that is longer than a lease.
+    /// - Parameter longGrant: how long the followers should refrain from an election, if that is longer than a lease.
     mutating func sendHeartbeats(_ now: Instant, isCrowded: Bool = false, askingFor longGrant: TimeSpan? = nil, _ output: inout Output) {
         guard let current = leadership else { return }
         let isIdle = !hasOpenProposals && current.isReady && current.hasSentNoEntries(for: settings.idleAfter, at: now)
@@ -58,12 +58,12 @@ extension Group {
         let holdsLease = leaseHolds(at: now)
         let confirmed = confirmedAt
         let horizon: Slot = horizon
-        // The heartbeats of the node, and the read leases of a large group, continue from a full lease.
+        // The node's shared heartbeats, and the read leases of a large group, need a lease of full length to start from.
         let isFull: Bool = offer != nil || isCrowded || settings.backoff > 1 || settings.reads == .everywhere && otherVotesNeeded > 1
         let wanted: TimeSpan =
             !settings.leasedReads ? .zero : isFull ? settings.lease : current.leaseSpans.shortest(interval: interval, settings)
         let lease: TimeSpan = leadership?.leaseSpans.ask(for: wanted, at: now, lastAskedAt: current.lastHeartbeat, settings) ?? .zero
-        // The leader relies only on that lease. A longer grant just keeps the followers from an election.
+        // The leader relies only on `lease`. A longer grant just keeps the followers from starting an election.
         let longest: TimeSpan = longGrant ?? settings.lease * timeoutFactor()
         let askedLease: TimeSpan = longest > settings.lease ? longest : lease
         if current.isReady, let confirmed {

@@ -15,7 +15,7 @@ extension Group {
         tickLeadership(now, &output)
     }
 
-    /// How many commands this leader can take now. 0 if this replica does not lead, or is handing over.
+    /// How many commands this leader can accept now. 0 if this replica does not lead, or is handing over.
     package var proposalCapacity: Int {
         guard let leadership, leadership.handover == nil, leadership.ownEntry != nil, proposalByteCapacity > 0 else { return 0 }
         let open = chosenUpTo.distance(to: leadership.last)
@@ -23,10 +23,10 @@ extension Group {
         return leadership.pauses.isPaused ? 0 : max(0, min(settings.alpha - open, settings.alpha + settings.applyingEntriesMax - unapplied))
     }
 
-    /// How many bytes of commands this leader can take now. The last command may exceed it.
+    /// How many bytes of commands this leader can accept now. The last command may exceed it.
     package var proposalByteCapacity: Int { max(0, settings.heldBytesMax - log.byteCount) }
 
-    /// The entries get `stamp` or the previous entry's stamp, whichever is greater.
+    /// Proposes entries in the next slots. They get `stamp` or the previous entry's stamp, whichever is greater.
     mutating func propose(_ contents: [Entry.Content], stamp: Stamp = .zero, origins: [NodeID] = [], _ now: Instant, _ output: inout Output)
     {
         guard !contents.isEmpty, let entries = leadership?.propose(contents, stamp: stamp) else { return }
@@ -78,7 +78,7 @@ extension Group {
     mutating func record(_ acknowledgement: Acknowledgement, of memberID: MemberID, at index: Int, _ now: Instant) {
         guard let first = leadership?.first, acknowledgement.ballot == leadership?.ballot else { return }
         leadership?.followers[index].window.acknowledge(upTo: acknowledgement.upTo, in: log, settings, at: now)
-        // An acknowledgement that ends before the ballot's first slot is no evidence of what its sender holds.
+        // An acknowledgement that ends before the ballot's first slot does not prove that its sender holds anything.
         if acknowledgement.upTo >= first { peers.note(acknowledgement, of: memberID) }
     }
 
@@ -116,7 +116,7 @@ extension Group {
         }
     }
 
-    /// An acknowledgement counts only if the configuration names its sender's node and incarnation (`MemberID`) as a voter.
+    /// The highest slot that a quorum has acknowledged. Only acknowledgements whose `MemberID` is a voter in the configuration count.
     func acknowledgedByQuorum(of configuration: Configuration) -> Slot {
         guard let leadership else { return .none }
         let own = durability.acknowledgement.ballot == leadership.ballot ? durability.acknowledgement.upTo : leadership.first.previous
@@ -144,7 +144,7 @@ extension Group {
         }
     }
 
-    /// Gives up the lease, and becomes a candidate under a higher ballot at once. The members of a new configuration may never have
+    /// Gives up the lease, and immediately becomes a candidate under a higher ballot. The members of a new configuration may never have
     /// promised this leader's ballot. Without a new phase 1, a candidate with a lower ballot could fetch that configuration and get a slot
     /// chosen by those members.
     private mutating func prepareAgain(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {

@@ -2,10 +2,10 @@ import DecreeInvariants
 
 /// Lets followers learn that a slot is chosen before the leader does (docs/internals/distance.md, "Early learning").
 extension Group {
-    /// Whether the leader may mark slots and grant read leases. Both count the voters of one configuration.
+    /// Whether the leader may mark slots and grant read leases. Both rely on the voters of a single configuration.
     var mayDelegate: Bool { isReadable && level >= .v4 && !isChangeInFlight }
 
-    /// No replica takes a slot above this one for chosen, as long as this replica holds the leader's lease or a read lease.
+    /// No replica treats a slot above this one as chosen, as long as this replica holds the leader's lease or a read lease.
     package var horizon: Slot { max(chosenUpTo, leadership?.markedUpTo ?? (acceptor.lease == nil ? .none : acceptor.upTo)) }
 
     /// The entries after `slot`, up to the horizon, that are not known to be chosen.
@@ -18,7 +18,7 @@ extension Group {
 
     // MARK: The leader
 
-    /// Notes which followers are to get a mark for the slots proposed so far: all holders, and the nodes whose clients wait.
+    /// Decides which followers get a mark for the slots proposed so far: all holders of read leases, and the nodes whose clients wait.
     mutating func planMarks(forClientsAt nodes: [NodeID]) {
         guard !nodes.isEmpty || leadership?.hasHolders == true, let current = leadership, mayDelegate else { return }
         // In a larger group only the acknowledgements of holders could complete a follower's quorum.
@@ -28,7 +28,7 @@ extension Group {
         }
     }
 
-    /// Sends the marks that followers wait for. A mark reaches only as far as the leader's own acceptances are durable, so each sync may allow one.
+    /// Sends the marks that followers wait for. A mark covers only slots that are durable on the leader, so each sync may allow another.
     mutating func sendMarks(restingOn durable: DurableClaim, _ output: inout Output) {
         guard leadership?.owesMarks == true, let current = leadership else { return }
         for (index, follower) in current.followers.enumerated() {

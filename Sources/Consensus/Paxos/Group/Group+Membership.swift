@@ -1,5 +1,5 @@
-/// The members that an operator has requested. The request expires soon, since the operator may change their mind. `decree apply` repeats it
-/// until the group has these members.
+/// The members that an operator has requested. The request expires soon, since the operator may change their mind. `decree apply` repeats
+/// it until the group has these members.
 struct MemberRequest: Hashable, Sendable {
     /// Ascending.
     let nodes: [NodeID]
@@ -9,8 +9,8 @@ struct MemberRequest: Hashable, Sendable {
 /// Changes the members and the feature level through the log, one change at a time. A newcomer joins as a learner, and votes once it has
 /// caught up (docs/internals/membership.md, "Replacing a member" and "Changing members").
 extension Group {
-    /// Whether a configuration or settings entry of this ballot is not chosen yet, or a configuration does not govern all open slots yet. The two kinds
-    /// exclude each other: a new member has to support the settings, and the leader asks all members before it changes them.
+    /// Whether a configuration or settings entry of this ballot is not chosen yet, or a configuration does not govern all open slots yet.
+    /// The two kinds exclude each other: a new member has to support the settings, and the leader asks all members before it changes them.
     var isChangeInFlight: Bool { isConfigurationPending || log.changes.contains { $0 > chosenUpTo && log[$0]?.ballot == acceptor.ballot } }
 
     /// Continues a change that this leader or an earlier one has begun.
@@ -36,7 +36,7 @@ extension Group {
 
     /// Proposes no-operations, so that a configuration governs soon even without writes.
     private mutating func fillWindow(after last: Slot, upTo end: Slot, _ now: Instant, _ output: inout Output) {
-        // Too many at once would leave slow nodes no time for heartbeats.
+        // Too many in one batch would leave slow nodes no time for heartbeats.
         let count = min(last.distance(to: end), proposalCapacity, settings.fillingEntriesMax - chosenUpTo.distance(to: last))
         propose(Array(repeating: .noOperation, count: max(0, count)), now, &output)
     }
@@ -48,7 +48,8 @@ extension Group {
         propose([.settings(ReplicatedSettings(level: target, alpha: settings.alpha))], now, &output)
     }
 
-    /// A higher level that every member supports. The first members have said so at the bootstrap, and need not answer again.
+    /// A higher feature level that every member supports, if any. The first members reported theirs during the bootstrap, and need not
+    /// answer again.
     func nextLevel(_ now: Instant) -> FeatureLevel? {
         if level < chosen.firstLevel, chosen.newest?.number == 1 { return chosen.firstLevel }
         guard leadership?.isStable == true, let supported = leadership?.levelSupportedByAll(at: now, settings) else { return nil }
@@ -61,15 +62,16 @@ extension Group {
         guard let current = leadership, current.isStable else { return .refused(.doesNotLead) }
         guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNoMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
-        // A group that an earlier release began with witnesses may have lost a member before it could raise its level.
+        // A group that an earlier release created with witnesses may have lost a member before it could raise its level.
         let supported: FeatureLevel = hasWitnesses ? max(level, .v2) : level
         guard newcomer.level >= supported else { return .refused(.isTooOld(for: supported)) }
         if newcomer.memberID.incarnation.isWitness, supported < .v2 { return .refused(.levelIsTooLow) }
-        // The lost life loses its vote at once. Otherwise no replica could make up for that vote while the learner catches up.
+        // The lost incarnation loses its vote immediately. Otherwise no replica could make up for that vote while the learner catches up.
         let next = newest.next(with: Configuration.Member(newcomer.memberID, isVoter: false))
-        // Every quorum has to hold a full replica, both while the newcomer learns and once it votes.
+        // Every quorum has to include a full replica, both while the newcomer is a learner and once it votes.
         guard !next.members.hasWitnessQuorum, !next.members.filter(\.isVoter).hasWitnessQuorum else { return .refused(.tooManyWitnesses) }
-        // This keeps a live member from being replaced by mistake. Silence does not prove that it is dead, and safety does not depend on it.
+        // This keeps a live member from being replaced by mistake. Silence does not prove that it is dead, and safety does not depend on
+        // it.
         guard current.silence(of: current.follower(at: node), at: now) > settings.peerTimeout else { return .refused(.mayBeAlive) }
         guard !isChangeInFlight else { return .refused(.changeInFlight) }
         guard proposalCapacity > 0 else { return .refused(.diskIsFull) }
@@ -102,7 +104,7 @@ extension Group {
     /// Adds the newcomers as learners. Once they have caught up, one configuration makes them voters and removes the unwanted members.
     private mutating func changeMembers(to nodes: [NodeID], _ now: Instant, _ output: inout Output) {
         guard let newest = chosen.newest, !isChangeInFlight else { return }
-        // A learner's directory may have been deleted before the leader added it. It would never catch up, so its successor replaces it.
+        // A learner's directory may have been deleted before the leader added it. It would never catch up, so replace it.
         for learner in newest.members where !learner.isVoter && nodes.contains(learner.node) {
             if case .proposed = proposeReplacement(of: learner.node, now, &output) { return }
         }
@@ -115,7 +117,7 @@ extension Group {
         guard wanted.count == nodes.count, wanted.allSatisfy({ $0.isVoter || hasCaughtUp($0, now) }) else { return }
         // The group would stop if most of its new members were down.
         guard wanted.count(where: { isUp($0, now) }) > wanted.count / 2 else { return }
-        // A new witness lacks the older slots. So no full replica may still need them from the members that leave.
+        // A new witness lacks the older slots. So wait until no full replica needs them from the members that leave.
         if wanted.contains(where: \.isWitness), wanted.hasWitnessQuorum || wanted.contains(where: { !$0.isWitness && !isUp($0, now) }) {
             return
         }

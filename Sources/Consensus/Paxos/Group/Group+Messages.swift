@@ -16,7 +16,7 @@ extension Group {
         output.messages.append(Envelope(from: identity, to: receiver, configuration: chosen.newest?.number ?? 0, message: message))
     }
 
-    /// Whether an envelope is addressed to this life and start of this replica, and the sender's messages count.
+    /// Whether to handle an envelope: it must be addressed to this incarnation and boot, and come from a sender whose messages count.
     mutating func admits(_ envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
         let sender = envelope.from
         guard envelope.to.node == identity.node, sender.node != identity.node, sender.incarnation != .unknown,
@@ -24,11 +24,11 @@ extension Group {
         else { return false }
         let newest = peers.newerConfiguration ?? chosen.newest
         let isKnown = chosen.isMember(sender.memberID) || peers.newerConfiguration?.names(sender.memberID) ?? false
-        // Open slots may still need a replaced life. Its messages count, but messages to its node stay addressed to the newer life.
+        // Open slots may still need a replaced incarnation. Its messages count, but messages to its node stay addressed to the newer one.
         let hasOtherIncarnation = newest?.member(sender.node).map { $0.incarnation != sender.incarnation } ?? false
         if case .introduction(let message) = envelope.message {
             guard hasOtherIncarnation || isBootstrapped && !isKnown else { return admits(message, in: envelope, now, &output) }
-            // A life that still considers itself a member is not a newcomer.
+            // A replica that still considers itself a member is not a newcomer.
             if message.stage == .bootstrapping || message.stage == .notMember {
                 peers.note(newcomer: sender, supporting: message.supportedLevel)
             }
@@ -51,20 +51,20 @@ extension Group {
 
     // MARK: This replica's own start
 
-    /// Whether the sender remembers something of this life that the ledger lacks. This replica then stops voting for good.
+    /// Whether the sender remembers something of this incarnation that the ledger lacks. If so, this replica stops voting permanently.
     private mutating func revealsRollback(_ envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
         guard envelope.to.incarnation == identity.incarnation,
             let evidence = handshake.rollbackEvidence(in: envelope, promised: promised, chosenUpTo: chosenUpTo, log: log)
         else { return false }
         loseMembership(.olderCopy(evidence, rememberedBy: envelope.from.node), now, &output)
-        // This replica handles no other message of this peer, and the node's clients need to know which commands the group takes.
+        // Learn the level here: this peer's other messages are ignored, and the node's clients need to know which commands are allowed.
         if case .introduction(let message) = envelope.message, message.stage == .bootstrapped {
             bootstrap.learnLevel(of: envelope.from.node, from: message)
         }
         return true
     }
 
-    /// A peer's messages count once that peer has answered the handshake, and all others have answered or timed out.
+    /// Whether the sender's messages count. They do once it has answered the handshake, and all other peers have answered or timed out.
     private mutating func hasFinishedHandshake(with sender: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
         guard handshake.isRequired else { return true }
         if level == .v1 { peers.markAnswered(sender) }
@@ -85,7 +85,8 @@ extension Group {
 
     // MARK: Peers' starts
 
-    /// Returns false if a member's introduction comes from an earlier start than the remembered one, or from an older copy.
+    /// Handles the handshake part of a member's introduction. Returns false if it comes from an earlier boot than the remembered one, or
+    /// from an older copy of the directory.
     private mutating func admits(_ message: Introduction, in envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
         let sender = envelope.from
         // A replica that is not a member yet does not know who the members are.
@@ -99,13 +100,13 @@ extension Group {
         guard sender.boot.hasNumber || known.boot.hasNumber else { return peers.admit(sender) }
         let isFirst = known.incarnation != sender.incarnation || known.boot == .unknown
         if !isFirst, sender.boot == known.boot { return true }
-        // Two starts with the same count belong to two copies of a directory. A start without a number belongs to an older program, which
-        // can't open newer files.
+        // Two boots with the same count belong to two copies of a directory. A boot without a random number belongs to an older release,
+        // which can't open newer files.
         guard isFirst || sender.boot > known.boot && sender.boot.count > known.boot.count else {
             if message.wantsAnswer { introduce(to: sender.node, wantsAnswer: false, &output) }
             return false
         }
-        // An answer proves that the peer has seen the remembered start, and that its ledger holds it.
+        // An answer proves that the peer has seen the remembered boot, and that its ledger holds it.
         if isFirst || !message.wantsAnswer, let memory = peers.beginStoring(sender) {
             write(peers: [memory], now, &output)
             durability.hold(.remember(sender))

@@ -6,7 +6,7 @@ enum Quiescence: Hashable, Sendable {
 
 /// A group without traffic stops its heartbeats, and `NodeLeases` renews its lease (docs/internals/quiescence.md).
 extension Group {
-    /// Ends quiescence. The usual deadlines count again.
+    /// Ends quiescence, so that the usual deadlines apply again.
     mutating func wake() {
         quiescence = nil
         leadership?.withdrawQuiescenceOffer()
@@ -20,7 +20,7 @@ extension Group {
         return backoff.nextHandoverAt > since ? min(end, backoff.nextHandoverAt) : end
     }
 
-    /// The ticket for the next heartbeats, if they are to offer quiescence.
+    /// Returns the ticket with which the next heartbeats offer quiescence. If the group is not idle, wakes it and returns nil.
     mutating func offerQuiescence(_ now: Instant) -> GroupTicket? {
         guard let ticket, hasNothingToDo(now) else {
             wake()
@@ -64,12 +64,13 @@ extension Group {
 
     private func isLeaseRecent(_ now: Instant) -> Bool { leaseHolds(at: now - settings.addedTime) }
 
-    /// The leader does not wait for a silent follower. When that returns, it introduces itself or asks for votes, which wakes the group.
+    /// Whether the follower is silent, in which case quiescence does not wait for it. When it returns, it introduces itself or asks for
+    /// votes, which wakes the group.
     private func isSilent(_ follower: Follower, _ now: Instant) -> Bool { !follower.hasReplied(within: settings.peerTimeout, at: now) }
 }
 
 extension Input {
-    /// Every input wakes a quiescent group, except those by which it becomes quiescent.
+    /// Whether this input wakes a quiescent group. All do, except those through which a group becomes quiescent.
     var wakes: Bool {
         switch self {
         case .ticked: false

@@ -10,7 +10,7 @@ extension Group {
 
     // MARK: The leader
 
-    /// Whether the follower is to have a read lease once it keeps up. Without streams it would get no large entry.
+    /// Whether the follower should have a read lease once it keeps up. It needs streams, or it could not receive large entries.
     func shouldHoldLease(_ follower: Follower) -> Bool {
         settings.reads == .everywhere && level >= .v4 && canLead(follower) && streams.contains(follower.node) && !hasSlowerDisk(follower)
     }
@@ -40,7 +40,7 @@ extension Group {
         send(.readGrant(ReadGrant(ballot: reply.ballot, probe: reply.probe, lease: span, needs: slot)), to: node, &output)
     }
 
-    /// Until `end` this leader waits for the follower, and promises no other ballot.
+    /// Records a granted read lease. Until `end`, this leader waits for the follower, and promises no other ballot.
     mutating func noteReadLease(at index: Int, until end: Instant) {
         guard let ballot = leads else { return }
         let horizon: Slot = horizon
@@ -48,7 +48,7 @@ extension Group {
         grant.extend(for: ballot, until: end)
     }
 
-    /// Stops waiting for the holders whose leases must be over.
+    /// Stops waiting for the holders whose read leases must have expired.
     mutating func excuseHolders(_ now: Instant, _ output: inout Output) {
         guard now >= leadership?.firstReadLeaseEnd ?? .distantFuture, let followers = leadership?.followers else { return }
         let acknowledged: Slot = acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next))
@@ -75,7 +75,8 @@ extension Group {
         return lease.endsAt
     }
 
-    /// The other followers wait for a holder's acknowledgement. By way of the leader it would take half a round trip longer.
+    /// Sends a holder's acknowledgement directly to the other followers, which wait for it. Via the leader it would take half a round trip
+    /// longer.
     func shareAcknowledgement(_ message: Accepted, restingOn durable: DurableClaim, _ output: inout Output) {
         guard acceptor.lease != nil else { return }
         for memberID in otherMemberIDs where memberID.node != acceptor.ballot.node && !memberID.incarnation.isWitness {

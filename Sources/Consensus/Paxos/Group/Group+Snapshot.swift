@@ -17,10 +17,10 @@ extension Group {
         catchUp.awaitSnapshot(atLeast: slot, from: liveFollower ?? peer, at: now)
     }
 
-    /// Requests a snapshot, because the group has added this life as a learner. The ledger must first say that this replica is not a member.
-    /// Otherwise the snapshot could record it as bootstrapped, and the older write would then undo that.
+    /// Requests a snapshot, because the group has added this replica as a learner. The ledger must first have stored that this replica is
+    /// not a member. Otherwise the snapshot could record it as bootstrapped, and the older write would then undo that.
     ///
-    /// Only a snapshot with the admitting configuration is of use, so the request waits until a leader or candidate has named such a slot.
+    /// The snapshot must include the configuration that added this replica, so wait until a leader or candidate reports such a slot.
     mutating func join(_ members: [Configuration.Member], in envelope: Envelope, _ now: Instant) {
         guard catchUp.snapshot == nil, !durability.isStagePending, let admission = bootstrap.admission,
             admission.configuration >= envelope.configuration
@@ -43,8 +43,9 @@ extension Group {
         output.notices.append(.awaitsSnapshot(atLeast: need.atLeast))
     }
 
-    /// The only replica that was ahead may be down, and all others may wait like this one. An election recovers the slots from what a quorum
-    /// has accepted. So a voter whose table can continue from the log stops waiting, as it would after a restart.
+    /// Handles the case that no peer has a snapshot. The only replica that was ahead may be down, and all others may wait like this one. An
+    /// election recovers the slots from what a quorum has accepted. So a voter whose table can continue from the log stops waiting, as it
+    /// would after a restart.
     mutating func continueWithoutSnapshot(_ now: Instant) {
         guard isVoter, !isWitness, now >= election.expiresAt(settings) else { return }
         if handedUpTo >= log.start.previous { catchUp.stopAwaitingSnapshot() }
@@ -53,12 +54,12 @@ extension Group {
     private var liveFollower: NodeID? {
         otherMemberIDs.first { memberID in
             guard memberID.node != election.leader, let peer = peers[memberID.node] else { return false }
-            // The ledger's memory of a peer may be old, so the peer must have answered the handshake.
+            // The ledger's record of a peer may be old, so the peer must have answered the handshake.
             return peer.incarnation == memberID.incarnation && (peer.hasAnswered || !handshake.isRequired)
         }?.node
     }
 
-    /// Prefers a follower, since the leader has other work.
+    /// The peer to ask for a snapshot. A follower is preferred, since the leader has other work.
     private var snapshotSource: NodeID? {
         let nodes = isBootstrapped ? otherMemberIDs.map(\.node) : bootstrap.firstPeers
         return liveFollower ?? nodes.first { $0 != election.leader } ?? nodes.first
@@ -87,7 +88,7 @@ extension Group {
         if let leader = election.leader { fetchMissing(announced: acceptor.announced, from: leader, now, &output) }
     }
 
-    /// Only a learner becomes a member by snapshot. If the ledger has recorded that for a life that has forgotten its votes, this undoes it.
+    /// Makes a learner a member after its first snapshot. If the ledger has recorded that for a voter that lost its state, this undoes it.
     private mutating func finishJoining(as membership: Membership, _ now: Instant, _ output: inout Output) {
         guard membership.stage == .bootstrapped, stage == .notMember, !durability.isStagePending else { return }
         guard let member = chosen.newest?.member(identity.node), member.memberID == identity.memberID, !member.isVoter else {

@@ -1,6 +1,6 @@
 import DecreeHashing
 
-/// What the driver may ask of a group at any time.
+/// Read-only queries, which the driver may make at any time.
 extension Group {
     package var stage: Stage { bootstrap.stage }
     package var isBootstrapped: Bool { stage == .bootstrapped }
@@ -8,7 +8,7 @@ extension Group {
     package var chosenUpTo: Slot { chosen.upTo }
     package var handedUpTo: Slot { table.handedUpTo }
     package var appliedUpTo: Slot { table.appliedUpTo }
-    /// Since when the table has owed entries without progress. Nil if it owes none.
+    /// Since when the table has had entries to apply without making progress. Nil if it has none.
     package var tableBusySince: Instant? { table.busySince }
     package var level: FeatureLevel { chosen.level }
     package var configuration: Configuration? { chosen.newest }
@@ -25,14 +25,14 @@ extension Group {
     package var isConfigurationPending: Bool { chosen.open.count > 1 }
     /// The nodes that a bootstrap waits for.
     package var awaitedMembers: [NodeID] { stage.isBeforeBootstrap ? bootstrap.missing : [] }
-    /// Why the bootstrap will not end by itself. Nil if it may.
+    /// Why the bootstrap can't finish by itself. Nil if it still may.
     package var bootstrapBlocker: BootstrapBlocker? { bootstrap.blocker }
     /// The follower for which this leader slows writes down.
     package var slowsWritesFor: NodeID? { leadership?.pacedFor }
-    /// By how many times this replica has lengthened its timeouts, apart from its node.
+    /// The factor by which this replica has lengthened its timeouts, not counting its node's back-off.
     package func ownBackoff(at now: Instant) -> Int64 { backoff.timeoutFactor(at: now) }
 
-    /// How long this leader still keeps leadership from the preferred one. Nil unless it has backed off.
+    /// How much longer this leader postpones a handover to the preferred leader. Nil unless it has backed off.
     package func handoverDelay(at now: Instant) -> TimeSpan? {
         guard leads != nil, preferredLeader ?? identity.node != identity.node, now < backoff.nextHandoverAt else { return nil }
         return backoff.nextHandoverAt - now
@@ -52,7 +52,7 @@ extension Group {
 
     package var status: GroupStatus {
         let isMember = isBootstrapped && chosen.isMember(identity.memberID)
-        // A former member names no leader. It would redirect clients to a former leader, which might redirect them back.
+        // A former member reports no leader. It would redirect clients to a former leader, which might redirect them back.
         return GroupStatus(
             leads: leads, leader: isMember ? leader : nil, isCandidate: candidacy != nil, isQuiescent: quiescence != nil, stage: stage,
             isMember: isMember, isRolledForward: table.isRolledForward, isReadable: isReadable, refusesWrites: refusesWrites,
@@ -69,15 +69,15 @@ extension Group {
 
     private var isTableAwaited: Bool { leads != nil || acceptor.lease != nil || acceptor.markedUpTo > appliedUpTo }
 
-    /// Whether all but one of a quorum have acknowledged a slot that is not known to be chosen.
+    /// Whether the leader's own vote would complete a quorum for a slot that is not known to be chosen.
     private var choosesWithOwnWrite: Bool {
         guard let leadership else { return false }
         let configuration = chosen.governing(chosenUpTo.next)
         return leadership.followers.count { $0.acknowledged > chosenUpTo && configuration.isVoter($0.memberID) } >= configuration.quorum - 1
     }
 
-    /// A checksum of the first members' lives. It is the same on every member for as long as the group exists, and no other group has it. 0
-    /// before the bootstrap.
+    /// A checksum of the first members' nodes and incarnations. It is the same on every member for as long as the group exists, and no
+    /// other group has it. 0 before the bootstrap.
     package var genesisChecksum: UInt64 {
         guard let genesis = chosen.configurations.first(where: { $0.slot == .none })?.configuration else { return 0 }
         return genesis.members.reduce(1) { Checksum.combine(Checksum.combine($0, UInt64($1.node.rawValue)), $1.incarnation.rawValue) }
@@ -106,7 +106,7 @@ extension Group {
         leadership?.followers.compactMap { follower in follower.repliedAt.flatMap { $0 >= moment ? follower.node : nil } } ?? []
     }
 
-    /// What a quorum needs besides the leader. `Int.max` before the bootstrap.
+    /// How many votes a quorum needs besides the leader's. `Int.max` before the bootstrap.
     package var otherVotesNeeded: Int { configuration.map { $0.quorum - 1 } ?? .max }
 
     // MARK: Reads
@@ -125,7 +125,7 @@ extension Group {
         for open in chosen.open {
             let others = open.configuration.quorum - (open.configuration.isVoter(identity.memberID) ? 1 : 0)
             guard others > 0 else { continue }
-            // Each step of a leader asks for this, and sorting would allocate.
+            // This runs on every step of a leader, so it avoids sorting, which would allocate.
             let echoes = leadership.followers.lazy.compactMap { open.configuration.isVoter($0.memberID) ? moment($0) : nil }
             guard let echo = echoes.filter({ echo in echoes.count { $0 >= echo } >= others }).max() else { return nil }
             confirmed = min(confirmed, echo)

@@ -1,4 +1,4 @@
-/// Members that vote and keep the log, and have no rows (docs/internals/witnesses.md).
+/// Witnesses: members that vote and keep the log, but have no table (docs/internals/witnesses.md).
 extension Group {
     package var isWitness: Bool { identity.incarnation.isWitness }
     package var hasWitnesses: Bool { chosen.hasWitnesses }
@@ -12,7 +12,8 @@ extension Group {
     /// Nil in a group without witnesses.
     package var storedByAll: Slot? { hasWitnesses ? storedSlots.min() : nil }
 
-    /// A leader knows a slot for each full replica, and a follower only the lowest. A replica that has not replied counts as `Slot.none`.
+    /// The known values of `storedUpTo`. A leader knows one for each full replica, and a follower only the lowest. A replica that has not
+    /// replied counts as `Slot.none`.
     private var storedSlots: [Slot] {
         guard let leadership else { return [announcedStored] }
         let others = leadership.followers.filter { !$0.memberID.incarnation.isWitness && chosen.isMember($0.memberID) }
@@ -21,14 +22,14 @@ extension Group {
 
     // MARK: A witness that lacks the log
 
-    /// Older configurations govern no open slot. With this many, a `LogStart` still fits into one message.
+    /// The most configurations that a `LogStart` includes besides the first, so that it fits one message. Older ones govern no open slot.
     private static let logStartConfigurationsMax = 64
 
-    /// Where the log of the witness at `node` is to begin. It skips no slot after `atLeast` that a full replica may fetch from it. Nil if
-    /// this replica is too far behind to say.
+    /// Where the log of the witness at `node` should begin. No slot after `atLeast` is skipped if a full replica may fetch it from the
+    /// witness. Nil if this replica is too far behind to tell.
     /// - Parameter isLogFull: this log is constantly dropping its oldest rows, so the witness could not fetch them in time.
     package func logStart(for node: NodeID, atLeast: Slot, isLogFull: Bool) -> LogStart? {
-        // In an earlier configuration a voter may be a learner. A voter that has forgotten its votes could then join again.
+        // In an earlier configuration a voter may be a learner. A voter that lost its state could then join again.
         guard isBootstrapped, let member = chosen.newest?.member(node), member.isWitness,
             let admission = chosen.configurations.first(where: { $0.configuration.members.contains(member) })
         else { return nil }
@@ -49,8 +50,8 @@ extension Group {
         return max(max(election.contactAt, announcedAt) + settings.electionTimeout, grant.endsAt) + settings.electionJitter
     }
 
-    /// The witness may be the only live replica that knows the newest members. It sends a pre-vote without a ballot. Like any pre-vote, that
-    /// also wakes a quiescent leader, and reveals whether the sender is still a member.
+    /// Announces this witness's chosen index, since it may be the only live replica that knows the newest members. It sends a pre-vote
+    /// without a ballot. Like any pre-vote, that also wakes a quiescent leader, and reveals whether the sender is still a member.
     mutating func tickAnnouncement(_ now: Instant, _ output: inout Output) {
         guard now >= announcementDueAt else { return }
         announcedAt = now

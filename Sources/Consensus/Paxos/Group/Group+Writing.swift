@@ -2,7 +2,7 @@ import DecreeInvariants
 
 /// Moves entries from the log to the ledger and the table.
 extension Group {
-    /// Adds a change to the ledger write of this step. The write also carries the chosen index, with the configurations and settings up to it.
+    /// Adds a change to this step's ledger write. The write also carries the chosen index, with the configurations and settings up to it.
     /// - Parameter isAcceptance: the entries are not stored as chosen, so the chosen index may wait for a later write.
     mutating func write(
         promise: Ballot? = nil, entries: [SlottedEntry] = [], membership: Membership? = nil, configurations: [ChosenConfiguration] = [],
@@ -20,9 +20,9 @@ extension Group {
         if output.write == nil { output.write = write } else { output.write?.merge(write) }
     }
 
-    /// Writing the chosen index with every acceptance would cost a row and a page each time. If the stored index lags, more slots have to be
-    /// chosen again after a restart, but nothing that was acknowledged is lost. An acknowledgement depends on the index only for chosen slots
-    /// that were not accepted at its ballot, and the index never lags behind those.
+    /// Whether an acceptance may be written without the chosen index. Writing the index every time would cost a row and a page. If the
+    /// stored index lags, more slots have to be chosen again after a restart, but nothing that was acknowledged is lost. An acknowledgement
+    /// depends on the index only for chosen slots that were not accepted at its ballot, and the index never lags behind those.
     private func chosenIndexMayLag(_ now: Instant) -> Bool {
         let written = durability.chosenWritten
         // The lag stays far below α. Otherwise the slots that a restart finds might not fit into one ballot's window.
@@ -36,13 +36,13 @@ extension Group {
         durability.chosenLagsSince.map { $0 + settings.chosenPersistDelay * durability.chosenDelayFactor } ?? .distantFuture
     }
 
-    /// Lets the chosen index wait longer for another write, since many ledgers would each spend a sync on theirs. A change of members
-    /// is done only once the index is stored.
+    /// Lets the chosen index wait longer for another write when many ledgers would each need a sync for theirs. The delay stays short
+    /// during a change of members, which is complete only once the index is stored.
     package mutating func stretchChosenDelay(waitingLedgers count: Int) {
         durability.chosenDelayFactor = isConfigurationInForce(after: durability.chosenWritten) ? Int64(min(max(count - 1, 1), 20)) : 1
     }
 
-    /// Writes the chosen index if no other write has carried it for a while, so that a restart has less to fetch.
+    /// Writes the chosen index if no other write has included it for a while, so that a restart has less to fetch.
     mutating func tickChosenIndex(_ now: Instant, _ output: inout Output) {
         guard now >= chosenIndexDueAt else { return }
         if durability.unsyncedSince == nil { write(now, &output) } else { durability.postponeChosenIndex(at: now) }
@@ -66,8 +66,8 @@ extension Group {
         if let accepted { acceptanceIsDurable(accepted, now, &output) }
     }
 
-    /// Renumbers writes from the last synced one on, and returns by how much their numbers have shrunk. Replicas that differ only in these
-    /// numbers behave alike, so a state explorer can treat them as one.
+    /// Renumbers the writes so that the last synced one is 0, and returns the offset that was subtracted. Replicas that differ only in
+    /// these numbers behave alike, so a state explorer can treat them as one.
     package mutating func renumberWrites() -> UInt64 { durability.renumber() }
 
     /// Advances the chosen index over entries that are in the log.

@@ -10,7 +10,7 @@ package struct Group: Hashable, Sendable {
     package internal(set) var settings: Settings
     /// The node that should lead.
     package var preferredLeader: NodeID?
-    /// How the node's `NodeLeases` name this group. Without it, the group is never quiescent.
+    /// Identifies this group in the node's `NodeLeases`. If nil, the group never becomes quiescent.
     let ticket: GroupTicket?
 
     // The log, and how far it is accepted, chosen, durable and applied.

@@ -1,4 +1,4 @@
-/// The leases of a node's quiescent groups. One heartbeat to each peer renews them all, and no group takes a step for that
+/// The leases of a node's quiescent groups. One shared heartbeat to each peer renews them all, without a step of any group
 /// (docs/internals/quiescence.md).
 ///
 /// The driver calls `remove` before each step of a quiescent group, and `add` after each step that leaves it quiescent. So a group
@@ -30,7 +30,7 @@ package struct NodeLeases: Hashable, Sendable {
         var echoed: Instant
         var grantEnd: Instant
         var repliedAt: Instant
-        /// `LeaseHolder.endsAt`.
+        /// See `LeaseHolder.endsAt`.
         var readLeaseEnd: Instant?
     }
 
@@ -44,7 +44,7 @@ package struct NodeLeases: Hashable, Sendable {
         let ticket: GroupTicket
         var contactAt: Instant
         var readLease: HeldLease?
-        /// This replica is the preferred leader, and has reported that its node starves. Only a group that is awake can take that back.
+        /// Whether this replica is the preferred leader, and has reported that its node starves. Only an active group can retract that.
         let awaitsRecovery: Bool
         var grantedUntil = Instant.zero
         var answeredProbe: Instant?
@@ -52,13 +52,13 @@ package struct NodeLeases: Hashable, Sendable {
 
     private let process: UInt64
     private var settings: Settings
-    /// By the numbers of this node's own tickets.
+    /// The groups that this node leads, and below those that it follows. Both are keyed by this node's own ticket numbers.
     private var led: [UInt16: Led] = [:]
     private var followed: [UInt16: Followed] = [:]
     private var probes: [NodeID: Probe] = [:]
-    /// The probes that wait for leases which have lapsed. Newer ones do not replace them, or else none might ever be answered.
+    /// The probes that can't be answered until lapsed leases are renewed. Newer ones do not replace them, or none might ever be answered.
     private var waitingProbes: [NodeID: Probe] = [:]
-    /// No lease counts before this moment, since it may be from before a pause.
+    /// No lease is trusted before this moment, since it may predate a pause of the machine.
     private var trustsLeasesFrom = Instant.zero
 
     /// `process` is a random number that no other start of this node has.
@@ -67,7 +67,7 @@ package struct NodeLeases: Hashable, Sendable {
         self.settings = settings
     }
 
-    /// `number` belongs to one group for as long as the process runs.
+    /// Makes a group's ticket. `number` must belong to one group for as long as the process runs.
     package func ticket(_ number: UInt16) -> GroupTicket { GroupTicket(process: process, number: number) }
 
     // MARK: Groups
@@ -98,7 +98,7 @@ package struct NodeLeases: Hashable, Sendable {
         followed[number] = nil
     }
 
-    /// Tells a quiescent group what heartbeats of its own would have told it.
+    /// Copies to a quiescent group what its own heartbeats would have told it.
     package func update(_ group: inout Group) {
         guard let number = group.ticket?.number else { return }
         var isRenewed = false
@@ -118,7 +118,7 @@ package struct NodeLeases: Hashable, Sendable {
 
     // MARK: Time
 
-    /// Due once in each heartbeat interval. `backoff` and `starvation` are those of the whole node.
+    /// Call this once per heartbeat interval. `backoff` and `starvation` are the factors of the whole node.
     package mutating func tick(at now: Instant, backoff: Int64 = 1, starvation: Int64 = 1) -> Output {
         settings.backoff = backoff
         guard now >= trustsLeasesFrom else { return Output(wake: (Array(led.keys) + followed.keys).sorted()) }
@@ -137,7 +137,7 @@ package struct NodeLeases: Hashable, Sendable {
                 output.wake.append(number)
             }
         }
-        // The next tick would be too late for the election.
+        // Wake a follower now if its election is due before the next tick.
         let nextTick: Instant = now + settings.heartbeatInterval
         let contactNeededSince: Instant = nextTick - settings.electionTimeout
         for (number, entry) in followed {
@@ -155,7 +155,7 @@ package struct NodeLeases: Hashable, Sendable {
         return output
     }
 
-    /// The probe that the next heartbeat may return. Every named group has to have led after it arrived.
+    /// The probe that the next heartbeat may echo. Every group in that heartbeat must still have led after the probe arrived.
     private mutating func answerProbe(of node: NodeID, arrivedBefore leaseEnd: Instant) -> ProcessTime? {
         guard let newest = probes[node] else { return nil }
         let waiting: Probe = waitingProbes.removeValue(forKey: node) ?? newest
@@ -181,14 +181,14 @@ package struct NodeLeases: Hashable, Sendable {
         return grants
     }
 
-    /// The machine was paused, and so was the clock that leases are counted on.
+    /// Handles a pause of the machine, during which the clock that measures leases stood still.
     package mutating func pauseNoticed(at now: Instant) { trustsLeasesFrom = now + settings.lease }
 
     private func time(_ now: Instant) -> ProcessTime { ProcessTime(process: process, instant: now) }
 
     // MARK: Messages
 
-    /// Read `now` after the message has been received.
+    /// Handles a peer's message. The caller must read `now` after the message has been received.
     package mutating func received(_ message: NodeMessage, from node: NodeID, at now: Instant) -> Output {
         switch message {
         case .heartbeat(let message): Output(messages: [(.reply(grant(message, to: node, now)), node)])
@@ -215,7 +215,7 @@ package struct NodeLeases: Hashable, Sendable {
         return NodeHeartbeatReply(sentAt: message.sentAt, groups: granted, probe: time(now))
     }
 
-    /// Returns the groups whose follower on that node is awake.
+    /// Renews the leases that a reply grants. Returns the groups to wake, because their follower on that node is no longer quiescent.
     private mutating func count(_ message: NodeHeartbeatReply, from node: NodeID, _ now: Instant) -> [UInt16] {
         let sentAt = message.sentAt.instant
         guard message.sentAt.process == process, sentAt <= now else { return [] }
@@ -234,7 +234,7 @@ package struct NodeLeases: Hashable, Sendable {
 }
 
 extension Group {
-    /// The table of a quiescent replica holds everything that is chosen.
+    /// Records that the table is fresh as of `moment`. The table of a quiescent replica holds everything that is chosen.
     fileprivate mutating func noteFreshness(asOf moment: Instant) {
         freshness.note(probe: moment, needs: appliedUpTo, appliedUpTo: appliedUpTo)
     }

@@ -1,4 +1,4 @@
-/// What a group keeps in memory. Each part has a limit in the group's settings.
+/// How much a group holds in memory. Each figure has a limit in the group's settings.
 package struct GroupLoad: Hashable, Sendable {
     /// Slots that are known to be chosen and not applied.
     package let unapplied: Int
@@ -9,15 +9,15 @@ package struct GroupLoad: Hashable, Sendable {
     package let logBytes: Int
     /// Slots that this leader has proposed and that are not known to be chosen.
     package let unchosen: Int
-    /// Runs that arrived out of order.
+    /// `accept` messages that arrived out of order, and are buffered.
     package let earlyRuns: Int
     package let earlyBytes: Int
-    /// Unacknowledged bytes in flight to a peer. This is the largest number for any peer.
+    /// The largest number of unacknowledged bytes in flight to any one peer.
     package let flightBytes: Int
     /// Claims that wait for a write to be synced.
     package let pendingClaims: Int
 
-    /// Of a group that has no replica here.
+    /// The load of a group that has no replica on this node.
     package static let none = GroupLoad(
         unapplied: 0, open: 0, retained: 0, logBytes: 0, unchosen: 0, earlyRuns: 0, earlyBytes: 0, flightBytes: 0,
         pendingClaims: 0)
@@ -29,9 +29,9 @@ package struct PeerProgress: Hashable, Sendable {
     package let acknowledged: Slot
     package let appliedUpTo: Slot
     package let repliedAt: Instant?
-    /// The last reply, or else the last introduction of a learner.
+    /// When the peer last replied. For a learner that has not replied yet, when it last introduced itself.
     package let heardAt: Instant?
     package let hasFreeSpace: Bool
-    /// The highest level that the peer's program supports, as far as it has said.
+    /// The highest feature level that the peer has reported to support.
     package let supportedLevel: FeatureLevel
 }

@@ -1,37 +1,37 @@
-/// The state of a group from one step to the next. The driver reads it for every command, without access to the group itself.
+/// A summary of a group's state after a step. The driver reads it for every command, without accessing the group itself.
 package struct GroupStatus: Hashable, Sendable {
     /// The ballot under which this replica leads. Nil if it does not.
     package internal(set) var leads: Ballot?
     /// The leader as far as this replica knows.
     package internal(set) var leader: NodeID?
     package internal(set) var isCandidate = false
-    /// Whether the node's heartbeats replace those of the group.
+    /// Whether the group is idle, so that the node's shared heartbeats replace its own.
     package internal(set) var isQuiescent = false
     package internal(set) var stage = Stage.bootstrapping
-    /// Whether a configuration that governs open slots names this replica.
+    /// Whether this replica is in a configuration that governs open slots.
     package internal(set) var isMember = false
-    /// The table has applied what its file lacked at the start.
+    /// Whether the table has replayed the entries that its file lacked at startup.
     package internal(set) var isRolledForward = false
     package internal(set) var isReadable = false
     package internal(set) var refusesWrites = false
-    /// The group's level. A non-member may not know it, and reports what the members' programs support.
+    /// The group's feature level. A non-member may not know it, and reports the level that the members' releases support.
     package internal(set) var level = FeatureLevel.v1
-    /// The level that all first members support. The first leader puts it into the log.
+    /// The feature level that all first members support. The first leader puts it into the log.
     package internal(set) var firstLevel: FeatureLevel = .v1
     package internal(set) var chosenUpTo = Slot.none
-    /// `Group.horizon`.
+    /// See `Group.horizon`.
     package internal(set) var horizon: Slot = .none
-    /// The ballot under which this replica takes linearizable reads: as a readable leader, or with a read lease, which may have ended.
+    /// The ballot under which this replica accepts linearizable reads: as a readable leader, or with a read lease, which may have expired.
     package internal(set) var readsUnder: Ballot?
-    /// Whether clients may wait for this replica's table.
+    /// Whether clients may be waiting for this replica's table to apply entries.
     package internal(set) var isTableAwaited: Bool = false
     /// Whether this leader has proposed something that is not known to be chosen.
     package internal(set) var hasOpenProposals = false
-    /// Whether this leader's own write may be all that is missing for a slot to be chosen, or for a mark to leave.
+    /// Whether this leader's own ledger write may be the last thing needed to choose a slot, or to send a mark.
     package internal(set) var awaitsOwnWrite: Bool = false
-    /// The table's queue is full, and more entries wait for it.
+    /// Whether the table's queue is full, and more entries wait for it.
     package internal(set) var hasApplyBacklog = false
-    /// The ledger lacks the chosen index.
+    /// Whether the current chosen index still has to be written to the ledger.
     package internal(set) var owesChosenIndex = false
     package internal(set) var proposalCapacity = 0
     package internal(set) var proposalByteCapacity = 0
@@ -48,19 +48,19 @@ package struct GroupStatus: Hashable, Sendable {
     }
 }
 
-/// What a group's last step says about reads.
+/// A group's lease and staleness after its last step, which decide whether it may answer reads.
 package struct ReadStatus: Hashable, Sendable {
-    /// No other leader can have been elected before this moment. Nil if this replica holds neither the leader's lease nor a read lease.
+    /// When the lease ends. No other leader can be elected before then. Nil if this replica holds neither a leader's nor a read lease.
     package let leaseEnd: Instant?
     /// Whether this replica leads, and its table holds everything that is chosen.
     let isCurrentLeader: Bool
     /// The table holds everything acknowledged before this moment.
     let asOf: Instant?
 
-    /// Whether no other leader can have been elected by `now`. The answer covers only data that was read *before* `now`.
+    /// Whether the lease still holds, so that no other leader can have been elected by `now`. This covers only data read *before* `now`.
     package func leaseHolds(at now: Instant) -> Bool { leaseEnd.map { now < $0 } ?? false }
 
-    /// How old the table may be. Nil if nothing bounds it.
+    /// An upper bound on how far the table is out of date. Nil if no bound is known.
     package func staleness(at now: Instant) -> TimeSpan? {
         if isCurrentLeader, leaseHolds(at: now) { return .zero }
         return asOf.map { now - $0 }

@@ -1,25 +1,25 @@
-/// Everything that can happen to a replica.
+/// An event that drives the `Group` state machine.
 package enum Input: Hashable, Sendable {
     case received(Envelope)
-    /// At most as many commands as `Group.proposalCapacity` says. `stamp` is the leader's wall clock.
-    /// The followers among `origins` have clients that wait for these commands, and are to learn early that they are chosen.
+    /// Commands to propose, at most `Group.proposalCapacity` of them. `stamp` is the leader's wall clock. The followers in `origins` have
+    /// clients that wait for these commands, so they should learn early that the commands are chosen.
     case proposed([[UInt8]], stamp: Stamp, origins: [NodeID] = [])
-    /// A deadline has passed. `random` is a new random number. Without `mayCampaign`, the replica backs off from an election, and
-    /// a leader begins no handover. `isCrowded` says that the node leads many groups that are not quiescent.
+    /// A deadline has passed. `random` is a new random number. If `mayCampaign` is false, the replica postpones its election, and a leader
+    /// begins no handover. `isCrowded` is true if the node leads many groups that are not quiescent.
     case ticked(random: UInt64, mayCampaign: Bool = true, isCrowded: Bool = false)
     case persisted(SyncReceipt)
     case applied(upTo: Slot)
     /// Rows that `Output.reads` asked for.
     case ledgerRead(LogRequest, LogRows)
-    /// A snapshot has become the table, and the ledger's rows after it are applied. The ledger has recorded this durably.
+    /// A snapshot has replaced the table, and the ledger's rows after it are applied. The ledger has recorded this durably.
     case snapshotInstalled(InstalledSnapshot)
-    /// No peer has provided a snapshot, and none is being installed. If the group awaits none afterwards, none may be installed.
+    /// No peer has provided a snapshot, and none is being installed. If the group stops awaiting one, the driver must not install one.
     case snapshotNotFound
-    /// Replace this node's member by the newest life that has introduced itself there, if this replica leads.
+    /// Asks the leader to replace this node's member by the newest incarnation that has introduced itself from that node.
     case replacementWanted(NodeID)
-    /// Give the group these members, one change after the other, if this replica leads. Ascending.
+    /// Asks the leader to change the group's members to these nodes, one change at a time. Ascending.
     case membersWanted([NodeID])
-    /// This node has said that it has no replica of the group.
+    /// The given node has reported that it has no replica of the group.
     case hasNoReplica(NodeID)
     /// Whether this replica's disk has free space beyond its reserve.
     case freeSpaceChanged(hasFreeSpace: Bool)
@@ -28,19 +28,19 @@ package enum Input: Hashable, Sendable {
     /// The stream to this node has closed, so its process may have ended.
     case streamClosed(NodeID)
     case readsChanged(ReadMode)
-    /// The machine was paused, and so was the clock that leases are counted on.
+    /// The machine was paused, and the clock that measures leases stood still meanwhile.
     case pauseNoticed
-    /// Reads wait for a proof that this replica still leads. Ask a quorum now.
+    /// Reads are waiting for proof that this replica still leads, so it should ask a quorum now.
     case confirmationWanted
     /// A command of this length is about to be proposed. The leader asks its followers for a longer lease.
     case longCommandComes(byteCount: Int)
     /// Hand leadership over to the most current peer, if this replica leads.
     case handoverWanted
-    /// The node's heartbeats do not renew the lease of this quiescent group any more.
+    /// Ends quiescence, because the node's shared heartbeats no longer renew this group's lease.
     case wakeWanted
 }
 
-/// A request for chosen rows that a peer has asked for and that memory no longer holds.
+/// A request to read chosen rows from the ledger, for a peer that has asked for entries that are no longer in memory.
 package struct LogRequest: Hashable, Sendable {
     package let peer: NodeID
     package let from: Slot

@@ -1,7 +1,7 @@
-/// A snapshot that has become the table.
+/// A snapshot that has replaced the table.
 package struct InstalledSnapshot: Hashable, Sendable {
     package let slot: Slot
-    /// The slot that the table has reached. It is the snapshot's, or that of the last row of this replica's own ledger that was applied after it.
+    /// The table's applied index: the snapshot's slot, or a later one if rows of this replica's own ledger were applied on top.
     package let appliedUpTo: Slot
     /// The stamp at `appliedUpTo`.
     package let stamp: Stamp
@@ -9,8 +9,8 @@ package struct InstalledSnapshot: Hashable, Sendable {
     package let configurations: [ChosenConfiguration]
     /// The settings chosen at or below `slot`.
     package let settings: [ChosenSettings]
-    /// What the ledger says after the installation. A replica that the newest configuration names as a learner is now bootstrapped. One
-    /// that it names as a voter is not: it was bootstrapped before, and has forgotten it.
+    /// The membership that the ledger holds after the installation. A replica that the newest configuration lists as a learner is now
+    /// bootstrapped. One that it lists as a voter is not: it was bootstrapped before, and has lost that state.
     package let membership: Membership
 
     package init(

@@ -1,8 +1,8 @@
 import DecreeInvariants
 
-/// A change that a replica must not forget. The ledger commits it in one transaction with one sync.
+/// A change to a replica's durable state. The ledger commits it in one transaction with one sync.
 package struct LedgerWrite: Hashable, Sendable {
-    /// The number of the last change in this write. The core numbers its changes one by one.
+    /// The sequence number of the last change in this write. The core numbers its changes consecutively.
     package private(set) var number: UInt64
     package private(set) var promise: Ballot?
     /// In the order in which they are to be written. A later entry for a slot replaces an earlier one.
@@ -14,7 +14,7 @@ package struct LedgerWrite: Hashable, Sendable {
     package private(set) var configurations: [ChosenConfiguration]
     /// Settings newly known to be chosen.
     package private(set) var settings: [ChosenSettings]
-    /// A later memory of a node replaces an earlier one.
+    /// Records of peers to store. A later record for a node replaces an earlier one.
     package private(set) var peers: [PeerMemory]
 
     package init(
@@ -50,7 +50,7 @@ package struct Membership: Hashable, Sendable {
     package let stage: Stage
     /// Empty while bootstrapping.
     package let genesis: [Configuration.Member]
-    /// For an older copy of a member's directory: the peer that remembers more than its ledger holds.
+    /// Set if this directory is an older copy of a member's: the peer that remembers more than this ledger holds.
     package let reporter: NodeID?
 
     package init(stage: Stage, genesis: [Configuration.Member], reporter: NodeID? = nil) {
@@ -60,12 +60,12 @@ package struct Membership: Hashable, Sendable {
     }
 }
 
-/// The proof that a write, and every one before it, has been synced. Only the ledger makes one, after its commit has returned.
+/// Proof that a write, and every write before it, has been synced. Only the ledger creates one, after its commit has returned.
 package struct SyncReceipt: Hashable, Sendable {
     package let upTo: UInt64
-    /// The chosen index that the write has carried.
+    /// The chosen index that the write stored, if any.
     package let chosenUpTo: Slot?
-    /// How long the commit took, for each 256 KiB of a long one. Nil if the write may have needed no sync.
+    /// How long the commit took, per 256 KiB if the write was large. Nil if the write may have needed no sync.
     let syncTime: TimeSpan?
 
     package init(committed write: LedgerWrite, within time: TimeSpan = .zero) {
@@ -99,8 +99,8 @@ package struct LedgerState: Hashable, Sendable {
     package var starts: [Boot]
     package var peers: [PeerMemory]
 
-    /// Combines a ledger with the table beside it. The table may be ahead, because the ledger does not sync for its chosen index
-    /// alone. Every applied slot is chosen.
+    /// Combines a ledger's contents with the applied index of its table. The table may be ahead, because the ledger does not sync for its
+    /// chosen index alone. Every applied slot is chosen.
     /// - Parameters:
     ///   - configurations: the chosen configurations that the ledger has recorded. The same holds for `settings`.
     ///   - rows: every row above `recordedChosenUpTo`, ascending, and without a gap up to `appliedUpTo`.
@@ -129,7 +129,7 @@ package struct LedgerState: Hashable, Sendable {
         for row in applied { adopt(row) }
     }
 
-    /// Adopts a chosen entry, which the ledger may have recorded already.
+    /// Adds the configuration or settings of a chosen entry, unless the ledger has recorded them already.
     private mutating func adopt(_ row: SlottedEntry) {
         switch row.entry.content {
         case .configuration(let configuration) where !configurations.contains { $0.configuration.number == configuration.number }:

@@ -1,7 +1,7 @@
 /// What replicas of one group send each other. A message may be lost, duplicated, delayed and reordered.
 package enum Message: Hashable, Sendable {
-    /// Who the sender is, and what it knows of the group's bootstrap. Also the answer to a message that was addressed to an earlier life of
-    /// the sender.
+    /// Says who the sender is, and what it knows of the group's bootstrap. It also answers a message that was addressed to an earlier
+    /// incarnation of the sender.
     case introduction(Introduction)
     /// Asks whether the receiver would promise this ballot, before an election writes anything (Ongaro's thesis, §9.6). If the
     /// receiver has promised it already, the message says that the candidate still waits for the rest of a promise, and checks that the
@@ -23,26 +23,26 @@ package enum Message: Hashable, Sendable {
     /// Shows that the leader is alive, announces what is chosen, and asks for the lease.
     case heartbeat(Heartbeat)
     case heartbeatReply(HeartbeatReply)
-    /// Answers a heartbeat's reply with a read lease.
+    /// Grants a read lease, in response to a `heartbeatReply`.
     case readGrant(ReadGrant)
     /// Asks any peer for chosen entries.
     case fetch(Fetch)
     case chosenEntries(ChosenEntries)
-    /// The leader has given up its lease, and asks the receiver to become a candidate at once.
+    /// The leader has given up its lease, and asks the receiver to become a candidate immediately.
     case handover(Handover)
 }
 
-/// A message with its sender and its receiver. Incarnations and boots let the receiver discard messages from or to an earlier life
+/// A message with its sender and its receiver. Incarnations and boots let the receiver discard messages from or to an earlier incarnation
 /// or process.
 package struct Envelope: Hashable, Sendable {
     package let from: ReplicaIdentity
     /// The receiver's `incarnation` and `boot` as the sender last knew them. Unknown until then.
     package let to: ReplicaIdentity
-    /// The number of the newest configuration that the sender knows to be chosen. 0 before genesis.
+    /// The number of the newest configuration that the sender knows to be chosen. 0 before the bootstrap.
     package let configuration: UInt64
     package let message: Message
-    /// The group's time on a heartbeat, and the sender's wall clock on replies to heartbeats and on promises. The core does not read it. Zero
-    /// on other messages, and if it is not known.
+    /// The group's time on a heartbeat, and the sender's wall clock on replies to heartbeats and on promises. The core does not read it.
+    /// Zero on other messages, and if it is not known.
     package var clock = Stamp.zero
 
     package init(from: ReplicaIdentity, to: ReplicaIdentity, configuration: UInt64, message: Message) {
@@ -53,7 +53,7 @@ package struct Envelope: Hashable, Sendable {
     }
 }
 
-/// One start of one life of a replica.
+/// Identifies one process of a replica: its node, its incarnation and its boot.
 package struct ReplicaIdentity: Hashable, Sendable {
     package let node: NodeID
     package let incarnation: Incarnation
@@ -70,20 +70,20 @@ package struct ReplicaIdentity: Hashable, Sendable {
 
 /// How far a replica has come in the group's bootstrap.
 package enum Stage: UInt8, Hashable, Sendable {
-    /// Learns the first members' incarnations. Votes for nothing.
+    /// Is learning the first members' incarnations. Does not vote.
     case bootstrapping = 0
-    /// Has stored the incarnations of all first members, and waits until all say the same. Votes for nothing.
+    /// Has stored the incarnations of all first members, and waits until all confirm the same list. Does not vote.
     case ready = 1
     /// A member of a group that exists.
     case bootstrapped = 2
-    /// The group exists, and this replica is not a member. It has another incarnation than the group knows, or has lost what it promised.
-    /// Votes for nothing.
+    /// The group exists, but this replica is not a member: the group knows another incarnation, or this one has lost its promises. Does not
+    /// vote.
     case notMember = 3
 
     var isBeforeBootstrap: Bool { self == .bootstrapping || self == .ready }
 }
 
-/// What a group's first members held at its bootstrap: nothing, or the same backup.
+/// The data that a group's first members started with: nothing, or the same backup.
 package struct Origin: Hashable, Sendable {
     /// The log begins after this slot.
     package let slot: Slot
@@ -105,10 +105,10 @@ package struct Introduction: Hashable, Sendable {
     package let members: [Configuration.Member]
     /// Only members with the same origin bootstrap together.
     package let origin: Origin
-    /// The highest level that the sender's program supports. A group adds no replica that can't apply its log.
-    /// A ready sender says what `FirstLevels.announced` returns.
+    /// The highest feature level that the sender supports. A group does not add a replica that can't apply its log. A sender in the `ready`
+    /// stage reports the result of `FirstLevels.announced`.
     package let supportedLevel: FeatureLevel
-    /// Nil from release 0.1.0, and on a link that speaks the wire version of that release.
+    /// What the sender remembers of the receiver. Nil from release 0.1.0, and on a link that uses that release's wire version.
     package let recollection: Recollection?
     /// False only in an answer. An answer shows that its sender has received a message from the receiver.
     package let wantsAnswer: Bool
@@ -127,7 +127,7 @@ package struct Introduction: Hashable, Sendable {
 }
 
 package struct PreVote: Hashable, Sendable {
-    /// The ballot that the sender would use. Zero from a witness, which only says how far the log is chosen.
+    /// The ballot that the sender would use. A witness sends zero, since it only announces its chosen index.
     package let ballot: Ballot
     package let chosenUpTo: Slot
 
@@ -156,8 +156,8 @@ package struct Prepare: Hashable, Sendable {
     package let from: Slot
     /// The ballot whose leader has given up its lease in favour of this candidate.
     package let released: Ballot?
-    /// How many of the promise's first parts a candidate that asks again has received. The acceptor resends the others. Before any has
-    /// arrived, it resends only the first. Nil asks for all of them.
+    /// In a retry, how many leading parts of the promise the candidate has received. The acceptor resends the rest, or only the first part
+    /// if this is 0. Nil asks for all parts.
     package let received: UInt16?
 
     package init(ballot: Ballot, from: Slot, released: Ballot?, received: UInt16? = nil) {
@@ -172,7 +172,7 @@ package struct Promise: Hashable, Sendable {
     package let ballot: Ballot
     /// Every slot up to here is chosen. The candidate fetches what it lacks before it proposes.
     package let chosenUpTo: Slot
-    /// A promise counts once parts 0 to `parts` - 1 have arrived.
+    /// The index of this part. A promise counts once parts 0 to `parts` - 1 have arrived.
     package let part: UInt16
     package let parts: UInt16
     /// The entries accepted above `chosenUpTo` and from the candidate's `from` on, ascending.
@@ -234,7 +234,7 @@ package struct Acknowledgement: Hashable, Sendable {
 
 package struct Accepted: Hashable, Sendable {
     package let acknowledgement: Acknowledgement
-    /// Later slots have arrived while `upTo + 1` is missing. The leader is to resend from there.
+    /// True if later slots have arrived while `upTo + 1` is missing. The leader should resend from there.
     package let hasGap: Bool
 
     package init(acknowledgement: Acknowledgement, hasGap: Bool) {
@@ -259,7 +259,7 @@ package struct Mark: Hashable, Sendable {
 
 package struct ReadGrant: Hashable, Sendable {
     package let ballot: Ballot
-    /// The reply's probe. The lease counts from here.
+    /// The `HeartbeatReply.probe` that this grant answers. The lease counts from that time.
     package let probe: Instant
     package let lease: TimeSpan
     /// The lease is void unless the receiver has all slots up to here.
@@ -282,15 +282,16 @@ package struct Heartbeat: Hashable, Sendable {
     /// The duration of the lease that the leader asks for. Zero if it wants none. The receiver then promises no other ballot for
     /// `Settings.grantSpan`.
     package let lease: TimeSpan
-    /// What the receiver last acknowledged. A receiver that holds less has lost its memory, and stops voting.
+    /// What the receiver last acknowledged. A receiver that holds less has lost state, and stops voting.
     package let lastAcknowledged: Acknowledgement
-    /// The receiver's newest probe after whose arrival the sender certainly led. `horizon` covers everything acknowledged before the probe.
+    /// The receiver's newest probe for which the sender is sure that it still led after the probe arrived. `horizon` covers everything
+    /// acknowledged before the probe.
     package let answeredProbe: Instant?
-    /// The leader wants to stop its heartbeats. Those of its node will name the group by this ticket.
+    /// Set if the leader wants to stop its own heartbeats. Its node's shared heartbeats will then identify the group by this ticket.
     package let quiescenceOffer: GroupTicket?
     /// No full replica will fetch slots up to here. Nil in a group without witnesses.
     package let storedByAll: Slot?
-    /// No replica takes a later slot for chosen. At least `chosenUpTo`.
+    /// No replica treats a slot above this one as chosen. At least `chosenUpTo`.
     package let horizon: Slot
 
     package init(
@@ -317,13 +318,13 @@ package struct HeartbeatReply: Hashable, Sendable {
     package let acknowledgement: Acknowledgement
     package let chosenUpTo: Slot
     package let appliedUpTo: Slot
-    /// The sender's clock. It asks how fresh the sender's table is.
+    /// A reading of the sender's clock. The leader echoes it, which tells the sender how fresh its table is (see `Freshness`).
     package let probe: Instant
     /// Whether the sender's disk has free space beyond its reserve.
     package let hasFreeSpace: Bool
-    /// The highest level that the sender's program supports.
+    /// The highest feature level that the sender supports.
     package let supportedLevel: FeatureLevel
-    /// How many voters the sender has streams with in both directions, itself included. 0 if it does not say.
+    /// How many voters the sender has streams with in both directions, itself included. 0 if not reported.
     package let reach: UInt8
     /// Whether the sender has accepted the heartbeat's offer of quiescence.
     package let isQuiescent: Bool
@@ -371,9 +372,9 @@ package struct ChosenEntries: Hashable, Sendable {
     /// Empty if the sender can't provide the requested slots.
     package let entries: [Entry]
     package let chosenUpTo: Slot
-    /// The sender keeps no row up to here, or says so because a snapshot would be cheaper for both.
+    /// The sender has compacted its log up to here, or claims so because a snapshot would be cheaper for both sides.
     package let compactedUpTo: Slot
-    /// The next run follows without another request.
+    /// Whether another message of entries follows without a further request.
     package let isFollowed: Bool
 
     package init(first: Slot, entries: [Entry], chosenUpTo: Slot, compactedUpTo: Slot = .none, isFollowed: Bool = false) {

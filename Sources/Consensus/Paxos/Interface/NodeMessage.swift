@@ -1,12 +1,12 @@
-/// What two nodes send each other for all their quiescent groups at once. It may be lost, duplicated, delayed and reordered.
+/// A message between two nodes that covers all their quiescent groups. It may be lost, duplicated, delayed and reordered.
 package enum NodeMessage: Hashable, Sendable {
     case heartbeat(NodeHeartbeat)
     case reply(NodeHeartbeatReply)
 }
 
-/// How one process of a node names a group in its heartbeats. The next process may give the number to another group.
+/// Identifies a group in the shared heartbeats of one process. After a restart, the number may belong to another group.
 package struct GroupTicket: Hashable, Sendable {
-    /// Drawn at random for each start.
+    /// Identifies the process. It is chosen at random on each start.
     package let process: UInt64
     package let number: UInt16
 
@@ -16,7 +16,7 @@ package struct GroupTicket: Hashable, Sendable {
     }
 }
 
-/// A moment on the clock of one process. It means nothing to another one, whose machine may have been restarted.
+/// A reading of one process's clock. It is meaningless to any other process, since the machine may have rebooted in between.
 package struct ProcessTime: Hashable, Sendable {
     package let process: UInt64
     package let instant: Instant
@@ -27,12 +27,12 @@ package struct ProcessTime: Hashable, Sendable {
     }
 }
 
-/// Replaces a heartbeat of each group that it names. Their leaders held their leases when it was sent.
+/// A node's shared heartbeat. It stands in for a heartbeat of each group in `groups`, whose leaders held their leases when it was sent.
 package struct NodeHeartbeat: Hashable, Sendable {
     package let sentAt: ProcessTime
     package let lease: TimeSpan
     package let groups: GroupSet
-    /// The last probe of the receiver that has arrived.
+    /// The last probe that has arrived from the receiver.
     package let answeredProbe: ProcessTime?
     /// Nil unless the receiver holds a read lease in one of the groups.
     package let readGrants: NodeReadGrants?
@@ -46,7 +46,7 @@ package struct NodeHeartbeat: Hashable, Sendable {
     }
 }
 
-/// Replaces a `ReadGrant` of each group that it names. The leases count from the heartbeat's answered probe.
+/// Stands in for a `ReadGrant` of each group in `groups`. The leases count from the heartbeat's `answeredProbe`.
 package struct NodeReadGrants: Hashable, Sendable {
     package private(set) var lease: TimeSpan
     package private(set) var groups: GroupSet
@@ -56,7 +56,7 @@ package struct NodeReadGrants: Hashable, Sendable {
         self.groups = groups
     }
 
-    /// All groups get the shortest of their leases.
+    /// Adds a group. All groups share one lease duration, the shortest one added.
     mutating func insert(_ number: UInt16, lease span: TimeSpan) {
         lease = min(lease, span)
         groups.insert(number)
@@ -68,7 +68,7 @@ package struct NodeHeartbeatReply: Hashable, Sendable {
     package let sentAt: ProcessTime
     /// The heartbeat's groups in which the sender grants the lease.
     package let groups: GroupSet
-    /// The sender's clock. It asks how fresh the sender's tables are.
+    /// A reading of the sender's clock. The receiver echoes it, which tells the sender how fresh its tables are.
     package let probe: ProcessTime
 
     package init(sentAt: ProcessTime, groups: GroupSet, probe: ProcessTime) {
@@ -78,7 +78,7 @@ package struct NodeHeartbeatReply: Hashable, Sendable {
     }
 }
 
-/// Numbers of tickets, one bit for each.
+/// A bit set of `GroupTicket` numbers.
 package struct GroupSet: Hashable, Sendable {
     package private(set) var bytes: [UInt8]
 

@@ -1,4 +1,4 @@
-/// An event for the log and for status reports. The core does nothing more about it.
+/// An event for the node's log messages and status reports. The core takes no further action on it.
 package enum Notice: Hashable, Sendable {
     case waitingFor([NodeID])
     case groupBootstrapped
@@ -8,7 +8,7 @@ package enum Notice: Hashable, Sendable {
     case steppedDown(Ballot, StepDownReason)
     case follows(NodeID, Ballot)
     case handsOver(to: NodeID)
-    /// A peer has streams with this many voters, itself included, and this leader with fewer.
+    /// A peer has streams with more voters than this leader has. Each count includes the replica itself.
     case reachesMore(NodeID, Int, than: Int)
     /// The disk has become slow, or has recovered (nil).
     case diskChanged(slowSyncTime: TimeSpan?)
@@ -24,22 +24,22 @@ package enum Notice: Hashable, Sendable {
     /// The slots that this replica lacks are compacted, or its own table is lost.
     case awaitsSnapshot(atLeast: Slot)
     case snapshotInstalled(Slot)
-    /// This log kept what a peer needs from a slot on, and has become too large to keep it any longer.
+    /// The log was retaining a peer's missing slots, from `needs` on, but has grown too large to keep them.
     case logTooLarge(for: NodeID, needs: Slot)
-    /// Writes pause now and then, so that this follower catches up. Nil once they no longer do.
+    /// The leader throttles writes, so that this follower catches up. Nil when the throttling ends.
     case slowsWrites(for: NodeID?)
-    /// The group has added this life as a learner.
+    /// The group has added this replica as a learner.
     case joined
-    /// This first member began with another backup, or with none.
+    /// This first member started from a different backup, or from none.
     case differsInOrigin(NodeID)
     case cannotBootstrap(BootstrapBlocker)
 }
 
-/// Why a bootstrap will not end by itself.
+/// Why a bootstrap can't finish by itself.
 package enum BootstrapBlocker: Hashable, Sendable {
-    /// These first members have lost their directories, and the others are no majority.
+    /// These first members have lost their directories, and the others are not a majority.
     case lostMembers([NodeID])
-    /// This node has stored other first members, since one lost its directory between two introductions.
+    /// The given node has stored a different list of first members, because one of them lost its directory between two introductions.
     case otherMembers(at: NodeID)
     /// Most first members are witnesses.
     case tooManyWitnesses
@@ -47,7 +47,7 @@ package enum BootstrapBlocker: Hashable, Sendable {
 
 /// The answer to `Input.replacementWanted`.
 package enum ReplacementAnswer: Hashable, Sendable {
-    /// The configuration that names this life has been proposed. `Group.configuration` shows whether it is chosen.
+    /// A configuration with this incarnation has been proposed. `Group.configuration` shows whether it is chosen.
     case proposed(Incarnation)
     case refused(ReplacementRefusal)
 }
@@ -58,15 +58,15 @@ package enum ReplacementRefusal: Hashable, Sendable {
     case isNoMember
     /// No non-member has introduced itself from this node.
     case hasNoNewcomer
-    /// The member has replied lately, or this leader has not led for long enough to say that it is silent.
+    /// The member has replied recently, or this leader has not led for long enough to tell that it is silent.
     case mayBeAlive
-    /// The newcomer's program can't apply the group's log.
+    /// The newcomer's release is too old to apply the group's log.
     case isTooOld(for: FeatureLevel)
     /// Only one change is allowed at a time. An earlier one is not chosen, or does not govern yet.
     case changeInFlight
     /// The window of open slots is full. Retry later.
     case diskIsFull
-    /// The group's feature level is too low, since some member runs an older program.
+    /// The group's feature level is too low, since some member runs an older release.
     case levelIsTooLow
     /// The witnesses alone would be a quorum.
     case tooManyWitnesses
@@ -74,14 +74,14 @@ package enum ReplacementRefusal: Hashable, Sendable {
 
 package enum StepDownReason: Hashable, Sendable {
     case handedOver(to: NodeID)
-    /// Another replica is a candidate, leads, or has promised, under a higher ballot.
+    /// Another replica campaigns, leads or has promised under a higher ballot.
     case higherBallot(Ballot, at: NodeID)
     case ledgerStalled(TimeSpan)
     case tableStalled(TimeSpan)
     case noQuorum(TimeSpan)
     /// A configuration was chosen whose members have not taken part in phase 1.
     case newConfiguration
-    /// Phase 1 reported more slots than may be open at once. The rest needs a phase 1 of its own.
+    /// Phase 1 reported more slots than may be open at a time. The rest needs another phase 1.
     case windowFull
 }
 
@@ -92,10 +92,10 @@ package enum NonMemberReason: Hashable, Sendable {
     case notNamed(by: NodeID)
     /// The peer's group exists, and this ledger holds nothing of it.
     case knowsNothing(ofGroupOf: NodeID)
-    /// A peer remembers something of this life that the ledger does not hold. The directory was restored from an older copy.
+    /// A peer remembers something of this incarnation that the ledger does not hold, so the directory was restored from an older copy.
     case olderCopy(RollbackEvidence, rememberedBy: NodeID)
 
-    /// A peer's configuration names another life of this replica's node, or none.
+    /// The reason to give when a peer's configuration lists another incarnation for this replica's node, or does not list the node.
     static func reported(by node: NodeID, naming member: Configuration.Member?) -> NonMemberReason {
         member == nil ? .notNamed(by: node) : .knownOtherwise(by: node)
     }

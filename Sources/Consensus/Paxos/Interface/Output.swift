@@ -2,12 +2,12 @@
 package struct Output: Hashable, Sendable {
     /// A change to be made durable. Later writes may be merged into it before the ledger gets it.
     package var write: LedgerWrite?
-    /// Messages that may leave at once. None of them rests on an unsynced write.
+    /// Messages that may be sent immediately. None of them depends on an unsynced write.
     package var messages: [Envelope] = []
-    /// Newly chosen entries that are durable here. They follow without a gap on those of earlier outputs.
+    /// Newly chosen entries for the table to apply. They are durable here, and continue those of earlier outputs without a gap.
     package var apply: [SlottedEntry] = []
     package var reads: [LogRequest] = []
-    /// Set only once. It stays valid until a snapshot has been installed.
+    /// A request to fetch a snapshot. It appears in one output only, and stays valid until a snapshot has been installed.
     package var snapshotWanted: SnapshotNeed?
     package var notices: [Notice] = []
     package internal(set) var status = GroupStatus()
@@ -15,11 +15,11 @@ package struct Output: Hashable, Sendable {
     package init() {}
 }
 
-/// The slots that this replica lacks are compacted, so a peer's snapshot has to replace its table.
+/// A request for a peer's snapshot to replace this replica's table, because the slots that it lacks are compacted.
 package struct SnapshotNeed: Hashable, Sendable {
     /// The peer to ask first.
     package let peer: NodeID
-    /// An older snapshot is of no use.
+    /// The lowest slot that the snapshot may have.
     package let atLeast: Slot
     /// This replica's own ledger provides the rows after the snapshot, up to here.
     package let replayThrough: Slot

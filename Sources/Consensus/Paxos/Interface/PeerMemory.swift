@@ -1,6 +1,6 @@
-/// What a replica remembers of a peer, across its own restarts too. It is evidence against an older copy of that peer's directory.
+/// What a replica durably remembers of a peer. It serves to detect that the peer's directory was restored from an older copy.
 package struct PeerMemory: Hashable, Sendable {
-    /// The peer's last start that messages were addressed to.
+    /// The peer's last boot that this replica addressed messages to.
     package let replica: ReplicaIdentity
     /// The highest ballot of that incarnation that this replica has promised.
     package let promised: Ballot
@@ -11,7 +11,7 @@ package struct PeerMemory: Hashable, Sendable {
     }
 }
 
-/// What an introduction tells its receiver about the receiver's own incarnation. The envelope adds the start that it is addressed to.
+/// What the sender of an introduction remembers of the receiver's incarnation. The remembered boot is in `Envelope.to`.
 package struct Recollection: Hashable, Sendable {
     /// The highest of the receiver's ballots that the sender has promised.
     package let promised: Ballot
@@ -28,7 +28,7 @@ package struct Recollection: Hashable, Sendable {
 
 /// Something that a peer remembers of a replica, and that the replica's ledger does not hold.
 package enum RollbackEvidence: Hashable, Sendable {
-    /// The replica was started with this count and number, which are not among the starts in its ledger.
+    /// The peer remembers this boot, which is not among the starts in the replica's ledger.
     case start(Boot)
     /// The replica was a candidate under this ballot.
     case ballot(Ballot)

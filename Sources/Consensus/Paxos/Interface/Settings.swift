@@ -2,7 +2,7 @@
 package enum ReadMode: String, Hashable, Sendable, CaseIterable {
     /// The leader, under its lease.
     case lease
-    /// The leader asks for no leases, and every read asks a quorum.
+    /// The leader, without a lease. Every read asks a quorum.
     case quorum
     /// The leader, and each full voter under a read lease.
     case everywhere
@@ -18,24 +18,25 @@ package struct Settings: Hashable, Sendable {
     package var quiescentAfter = TimeSpan.milliseconds(150)
     /// A quiescent group exchanges heartbeats of its own at least this often. They carry the time by which keys expire.
     package var quiescenceMax = TimeSpan.milliseconds(60_000)
-    /// The longest time for which a heartbeat's grants let the leader answer reads alone. A restarted replica always waits until such a lease must be over.
+    /// The longest lease, during which the leader answers reads without asking a quorum. A restarted replica always waits until such a
+    /// lease must have expired.
     package var lease = TimeSpan.milliseconds(300)
-    /// A busy leader asks for a lease of a heartbeat interval, 1.5 round trips and this much.
+    /// A busy leader asks for a lease of one heartbeat interval, plus 1.5 round trips, plus this margin.
     package var leaseMargin = TimeSpan.milliseconds(30)
     package var reads: ReadMode = .lease
     /// How much faster or slower than true time a clock may run, in parts per thousand.
     package var clockDriftPerMille: Int64 = 10
-    /// The largest random time that is added to a follower's election timeout, so that two rarely become candidates at once.
+    /// The largest random time that is added to a follower's election timeout, so that two rarely become candidates simultaneously.
     package var electionJitter = TimeSpan.milliseconds(80)
-    /// How long a candidate waits for a quorum before it retries under a higher ballot. It continues while a promise or a fetch is still arriving.
+    /// How long a candidate waits for a quorum before it retries under a higher ballot. An arriving promise or fetch extends it.
     package var candidacyTimeout = TimeSpan.milliseconds(400)
-    /// A candidate whose answers have come too late waits at most this much longer.
+    /// The most extra time that a candidate waits after answers to its last attempt came too late.
     package var roundTripMax = TimeSpan.milliseconds(2000)
-    /// A transfer of several messages has failed if none arrives for this long. So a single one has to cross the link in this time.
+    /// A transfer of several messages fails if none arrives for this long. So one message has to cross the link in this time.
     package var transferTimeout = TimeSpan.milliseconds(5000)
     /// How long the next part of a promise may take before the candidate asks for it again. This doubles each time.
     package var partTimeout = TimeSpan.milliseconds(1000)
-    /// A leader steps down if its ledger has not synced, or its table has not applied while a follower's has, for this long.
+    /// A leader steps down after this long without a ledger sync, or without progress of its table while a follower's table advances.
     package var stallLimit = TimeSpan.milliseconds(1000)
     /// How long the preferred leader must have kept up before leadership moves to it.
     package var handoverSteadiness = TimeSpan.milliseconds(1000)
@@ -48,9 +49,10 @@ package struct Settings: Hashable, Sendable {
     /// How long a leader works on a change of members after the last request for it.
     package var memberRequestTimeout = TimeSpan.milliseconds(5000)
     package var fetchTimeout = TimeSpan.milliseconds(300)
-    /// How long a newly chosen index may wait for another write to carry it. So an idle node's ledger soon shows acknowledged writes as chosen.
+    /// How long a new chosen index may wait to be stored along with another write. After that it gets a write of its own, so an idle node's
+    /// ledger soon shows acknowledged writes as chosen.
     package var chosenPersistDelay = TimeSpan.milliseconds(100)
-    /// While acceptances are written, the chosen index in the ledger lags by fewer slots than this. A restart has to have these slots chosen again.
+    /// While acceptances are written, the chosen index in the ledger lags by fewer slots than this. A restart must choose them again.
     package var chosenLagSlotsMax = 512
     /// While acceptances are written, the chosen index in the ledger lags for no longer than this.
     package var chosenLagMax = TimeSpan.milliseconds(100)
@@ -58,17 +60,17 @@ package struct Settings: Hashable, Sendable {
     /// α: slot *s* is governed by the configuration chosen at or below *s − α*. It also bounds the slots in flight. Every release
     /// bootstraps groups with this value. A value in the group's log takes precedence.
     package var alpha = 4096
-    /// The highest level that this program supports. It is lower only when an older program is simulated.
+    /// The highest feature level that this replica supports. It is below `newest` only when an older release is simulated.
     package var supportedLevel = FeatureLevel.newest
     /// The most bytes of entries in one message, unless a single entry is larger.
     package var messageBytesMax = 1 << 20
-    /// A message with more bytes of entries than this may go by stream. It then takes long on a slow link, and is hardly ever lost.
+    /// A message with more bytes of entries than this may be sent by stream. It is then slow on a narrow link, but hardly ever lost.
     package var promptBytesMax = 1000
-    /// A message with this many bytes of entries fits into no datagram, so it certainly goes by stream.
+    /// A message with this many bytes of entries does not fit into a datagram, so it is always sent by stream.
     package var streamBytesMin = 2000
     /// The most bytes of unacknowledged entries in flight to one peer.
     package var flightBytesMax = 8 << 20
-    /// Applied entries that are kept in memory for followers a little behind.
+    /// How many applied entries are kept in memory for followers that are slightly behind.
     package var retainedEntriesMax = 4096
     package var retainedBytesMax = 4 << 20
     /// A leader takes no commands while its log in memory holds more bytes than this. The next leader may have to recover all of them over
@@ -76,26 +78,26 @@ package struct Settings: Hashable, Sendable {
     package var heldBytesMax = 32 << 20
     /// Under a memory limit, a follower whose table is behind takes no entries while its log in memory holds more bytes than this.
     package var laggingBytesMax = Int.max
-    /// The most entries that the table has been handed and has not applied yet.
+    /// The most entries that may be queued at the table, and not applied yet.
     package var applyingEntriesMax = 4096
 
-    /// How many no-operations a leader has open at once, so that a configuration governs soon.
+    /// The most no-operations that a leader has open at a time. It proposes them so that a new configuration takes effect soon.
     package var fillingEntriesMax = 512
 
     /// Whether a leader slows writes for a follower that would not catch up otherwise.
     package var pacesCatchUp = true
-    /// Whether a replica that grants a pre-vote puts off its own, and whether a leader backs off. Safety rests on neither this nor the pace,
-    /// so the explorer does without both.
+    /// Whether a replica that grants a pre-vote postpones its own, and whether a leader backs off. Safety depends on neither this nor
+    /// `pacesCatchUp`, so the state explorer turns both off.
     package var backsOff = true
-    /// How many times longer than usual a replica waits for its peers at present. It lengthens no lease.
+    /// The current multiplier of the timeouts with which a replica waits for its peers. It does not lengthen leases.
     var backoff: Int64 = 1
-    /// How often this replica's node has lately not run for longer than an election timeout, as a factor of `BackoffFactor.timeouts`.
+    /// A `BackoffFactor.timeouts` factor that grows each time this replica's node does not run for longer than an election timeout.
     var starvation: Int64 = 1
 
     package init() {}
 
-    /// The leaders on a machine send their heartbeats at the same few moments, so that those for one peer share a datagram. If all came at
-    /// once, the datagrams of a thousand groups would not fit into a peer's socket.
+    /// When the next heartbeat is due. The leaders on a machine align their heartbeats to a few moments per interval, so that those for one
+    /// peer share a datagram. With a single moment, the datagrams of a thousand groups would overflow the peer's socket buffer.
     func nextHeartbeat(of incarnation: Incarnation, after now: Instant, _ interval: TimeSpan) -> Instant {
         let interval = interval.nanoseconds
         guard interval > 0 else { return now }
@@ -113,9 +115,9 @@ package struct Settings: Hashable, Sendable {
 
     package var leasedReads: Bool { reads != .quorum }
 
-    /// How long a read lease may last whose probe arrived at `moment`. Nil if none may be granted. The holder, the leader, and the other
-    /// voters whose grants are in force have to be a quorum throughout.
-    /// - Parameter otherGrants: when the leases end that those voters have granted.
+    /// The duration of a read lease for a follower whose probe arrived at `moment`. Nil if none may be granted. The holder, the leader, and
+    /// the other voters whose grants are in force have to be a quorum for the whole duration.
+    /// - Parameter otherGrants: the end times of the leases that those other voters have granted.
     /// - Parameter grantsNeeded: how many followers make a quorum with the leader.
     func readLease(from moment: Instant, otherGrants: @autoclosure () -> [Instant], grantsNeeded: Int) -> TimeSpan? {
         guard grantsNeeded > 1 else { return lease }
@@ -129,17 +131,17 @@ package struct Settings: Hashable, Sendable {
     /// The election timeout without back-off.
     var usualTimeout: TimeSpan { grantSpan(for: lease) }
 
-    /// What the back-off adds to each timeout. The lease of a quiescent group may be over for as long: on an overloaded node, the heartbeats
-    /// of awake groups are what delays it.
+    /// The time that the back-off adds to each timeout. A quiescent group also tolerates an expired lease for this long: on an overloaded
+    /// node, it is the heartbeats of active groups that delay the renewal.
     var addedTime: TimeSpan { usualTimeout * (backoff - 1) }
 
     /// The delay that a starving node reports to its leaders, like that of a slow disk. It is zero on any other node.
     var starvationDelay: TimeSpan { usualTimeout * (starvation - 1) }
 
-    /// An event loop copies such an entry several times, and sends no heartbeat meanwhile.
+    /// The size from which an entry counts as long. An event loop copies such an entry several times, and sends no heartbeat meanwhile.
     package static let longEntryBytes: Int = 8 << 20
 
-    /// A healthy disk needs longer for long entries.
+    /// The stall limit for a log of `byteCount` bytes. It grows with the size, since even a healthy disk needs longer for long entries.
     func stallLimit(holding byteCount: Int) -> TimeSpan { stallLimit * Int64(1 + byteCount / (12 << 20)) }
 
     /// A peer that has sent nothing for this long counts as silent.
@@ -151,7 +153,7 @@ package struct Settings: Hashable, Sendable {
         max(peerTimeout, transferTimeout / Int64(messageBytesMax) * Int64(min(byteCount, messageBytesMax)))
     }
 
-    /// What a process has sent before its end may be read up to this long after its stream has closed.
+    /// How long after a process's stream has closed its last messages may still be read.
     var stragglerTime: TimeSpan { heartbeatInterval / 2 }
 
     /// A candidate repeats its requests this often.

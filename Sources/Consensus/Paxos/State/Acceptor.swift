@@ -10,7 +10,7 @@ struct Acceptor: Hashable, Sendable {
     private(set) var first: Slot
     /// Every slot from `first` up to here is accepted at `ballot`, or known to be chosen.
     private(set) var upTo: Slot
-    /// Runs that arrived out of order, ascending by first slot. Bounded by α runs and by `Settings.flightBytesMax`.
+    /// `accept` messages that arrived out of order, ascending by first slot. Limited to α messages and `Settings.flightBytesMax`.
     private(set) var early: [Accept] = []
     private(set) var earlyBytes = 0
     /// The chosen index that the heartbeats of `ballot` have announced.
@@ -18,7 +18,7 @@ struct Acceptor: Hashable, Sendable {
     /// The last slot that was dropped on arrival, because this replica or its table was too far behind.
     private(set) var droppedUpTo = Slot.none
     var learner = EarlyLearner()
-    /// A promise ends it, and so does the acceptance of a configuration.
+    /// This follower's read lease. It ends when the follower makes a new promise or accepts a configuration.
     var lease: HeldLease?
 
     init(promised: Ballot, chosenUpTo: Slot) {
@@ -52,7 +52,7 @@ struct Acceptor: Hashable, Sendable {
         while let entry = log[upTo.next], entry.ballot == ballot { upTo = upTo.next }
     }
 
-    /// Stores the run's new entries in the log, and appends them to `accepted`.
+    /// Stores the message's new entries in the log, and appends them to `accepted`.
     mutating func accept(_ message: Accept, into log: inout Log, _ accepted: inout [SlottedEntry]) {
         invariant(message.ballot == promised, "nothing is accepted below the promise")
         for (offset, entry) in message.entries.enumerated() {
@@ -67,7 +67,7 @@ struct Acceptor: Hashable, Sendable {
         }
     }
 
-    /// Accepts the buffered runs whose gap has closed.
+    /// Accepts the buffered messages that no longer follow a gap.
     mutating func acceptBuffered(into log: inout Log, _ accepted: inout [SlottedEntry]) {
         while let message = early.first, message.first <= upTo.next {
             earlyBytes -= early.removeFirst().entries.byteCount
@@ -75,7 +75,7 @@ struct Acceptor: Hashable, Sendable {
         }
     }
 
-    /// A leader accepts its own proposals without a message.
+    /// Accepts the leader's own proposals, which need no message.
     mutating func acceptOwn(_ entries: [SlottedEntry], into log: inout Log) {
         for row in entries { log.store(row.entry, at: row.slot) }
         upTo = entries.last?.slot ?? upTo

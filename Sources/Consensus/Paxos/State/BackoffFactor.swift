@@ -1,15 +1,15 @@
-/// The one rule by which elections and handovers back off (docs/internals/leadership.md, "Back-off").
+/// An exponential back-off factor, used by both elections and handovers (docs/internals/leadership.md, "Back-off").
 ///
-/// The first failure is free, and each further one doubles the factor. Each `calmTime` without a failure takes one back.
+/// The first failure leaves the factor at 1, and each further one doubles it. Each `calmTime` without a failure cancels one failure.
 package struct BackoffFactor: Hashable, Sendable {
     let maximum: Int64
     private let calmTime: TimeSpan
     private var failureCount = 0
     private var failedAt = Instant.zero
 
-    /// For the timeouts that decide whether a replica is gone. Long ones delay a failover, so they recover soon.
+    /// The factor for failure detection timeouts. Long timeouts delay a failover, so it decays quickly.
     package static let timeouts = BackoffFactor(maximum: 8, calmTime: .milliseconds(5000))
-    /// For the interval between handovers. The longest one is shorter than the calm time, so waiting alone does not lower it.
+    /// The factor for the interval between handovers. The longest interval is shorter than `calmTime`, so waiting does not lower it.
     static let handovers = BackoffFactor(maximum: 128, calmTime: .milliseconds(300_000))
 
     private init(maximum: Int64, calmTime: TimeSpan) {

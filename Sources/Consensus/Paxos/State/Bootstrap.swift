@@ -6,15 +6,15 @@
 struct Bootstrap: Hashable, Sendable {
     /// What the group has to do about an introduction.
     enum Action {
-        /// Ask `nextStage`.
+        /// Call `nextStage`, and enter the stage that it returns.
         case advance
         case enter(Stage, genesis: [Configuration.Member])
         case leave(NonMemberReason)
-        /// The group has added this life as a learner.
+        /// The group has added this replica as a learner.
         case join
     }
 
-    /// A chosen slot at or above that of a configuration.
+    /// A configuration's number and a chosen slot at or above that configuration's own, as reported by `sender`.
     struct Admission: Hashable, Sendable {
         let configuration: UInt64
         let slot: Slot
@@ -35,22 +35,22 @@ struct Bootstrap: Hashable, Sendable {
     private(set) var firstLevels: FirstLevels
     /// The nodes that have stored the same first members.
     private var confirmed: [NodeID] = []
-    /// The stored first members whose nodes have come back with another incarnation, which has become a non-member.
+    /// The stored first members that have lost their directories: their nodes came back as non-members, with another incarnation.
     private var lost: [NodeID] = []
     /// The nodes that the last `waitingFor` notice named.
     private(set) var missing: [NodeID] = []
     private var withOtherOrigin: [NodeID] = []
     private var withoutReplica: [NodeID] = []
-    /// The levels that the members' programs support, as they have told this non-member.
+    /// The feature levels that the members have reported to this non-member.
     private var levels: [NodeID: FeatureLevel] = [:]
     /// A first member has said that it is not a member. So the group exists already, perhaps on other nodes only.
     private var groupExists = false
-    /// A first member that has stored other members.
+    /// A first member that has stored a different list of first members.
     private var dissenter: NodeID?
     private var reportedBlocker: BootstrapBlocker?
-    /// A member has said that the group's configuration does not include this node.
+    /// Whether a member has reported that the group's configuration does not include this node.
     var isExcluded = false
-    /// The last one that a leader or a candidate has named to this non-member.
+    /// The last `Admission` that this non-member has seen in a message of a leader or a candidate.
     private(set) var admission: Admission?
 
     init(
@@ -74,8 +74,9 @@ struct Bootstrap: Hashable, Sendable {
     /// The nodes to send introductions to.
     var recipients: [NodeID] { firstPeers + (asksAllNodes ? otherNodes.filter { !withoutReplica.contains($0) } : []) }
 
-    /// The cluster file may assign an existing group to new nodes only, which would then bootstrap a second group. So the lowest first
-    /// member also asks all other nodes. That suffices, since no group is bootstrapped without it.
+    /// Whether this replica also introduces itself to nodes that are not first members. The cluster file may assign an existing group to
+    /// new nodes only, which would then bootstrap a second group. So the lowest first member asks all other nodes. That suffices, since no
+    /// group is bootstrapped without it.
     private var asksAllNodes: Bool {
         stage == .notMember || groupExists || !firstMembers.contains(identity.node)
             || stage == .bootstrapping && identity.node == firstMembers.first
@@ -84,8 +85,8 @@ struct Bootstrap: Hashable, Sendable {
     /// Whether every node that this replica has to ask has said that it has no replica.
     private var isFirstGroup: Bool { !asksAllNodes || otherNodes.allSatisfy(withoutReplica.contains) }
 
-    /// Whether all other first members have stored the same members. A lost one never will, so a majority decides without it. It may have
-    /// been the one that asks the other nodes, so this replica has to have asked them.
+    /// Whether all other first members have stored the same members. A lost member never will, so a majority decides without it. Since the
+    /// lost one may have been responsible for asking the other nodes, this replica must then have asked them itself.
     private var isConfirmed: Bool {
         if confirmed.count == firstMembers.count - 1 { return true }
         let open = membership.genesis.map(\.node).filter { $0 != identity.node && (lost.contains($0) || !confirmed.contains($0)) }
@@ -131,7 +132,7 @@ struct Bootstrap: Hashable, Sendable {
         reportedBlocker = blocker
     }
 
-    /// Reads a message that this non-member can't handle yet. Returns true if the group may have admitted it.
+    /// Inspects a message that this non-member can't handle yet, and updates `admission`. Returns true if the group may have added it.
     mutating func overhear(_ envelope: Envelope) -> Bool {
         // A leader begins a new ballot after each configuration.
         let slot: Slot? =
@@ -146,11 +147,11 @@ struct Bootstrap: Hashable, Sendable {
         return true
     }
 
-    /// Returns false if that was known.
+    /// Records that the node has no replica of the group. Returns false if that was already known.
     mutating func note(withoutReplica node: NodeID) -> Bool { withoutReplica.appendIfAbsent(node) }
     mutating func forgetNodesWithoutReplica() { withoutReplica = [] }
 
-    /// A former member's level does not count, since no later message would correct it.
+    /// Records a member's feature level. Levels of former members are dropped, since no later message would correct them.
     mutating func learnLevel(of node: NodeID, from message: Introduction) {
         let members = message.members.map(\.node)
         guard members.contains(node) else { return }
@@ -178,17 +179,18 @@ struct Bootstrap: Hashable, Sendable {
         case (.notMember, .bootstrapped):
             isExcluded = own == nil
             learnLevel(of: sender.node, from: message)
-            // A learner has never voted. A non-member that is named as a voter has forgotten its votes, and must not join.
+            // A learner has never voted. A non-member that is listed as a voter has lost its votes, and must not join.
             if let own, own.memberID == identity.memberID, !own.isVoter { return .join }
         case (.bootstrapping, .bootstrapped), (.ready, .bootstrapped):
             guard own?.memberID == identity.memberID else { return .leave(.reported(by: sender.node, naming: own)) }
-            // A ledger that lacks the group's first members has lost its memory, or was away while they took it for lost.
+            // A ledger that lacks the group's first members has lost its state, or its replica was down while the others treated it as
+            // lost.
             let hasGenesis = stage == .ready && (configuration > 1 || message.members == membership.genesis)
             return hasGenesis ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.knowsNothing(ofGroupOf: sender.node))
         case (.bootstrapping, .bootstrapping):
             guard firstMembers.contains(sender.node) else { return nil }
             firstLevels.learn(from: message, of: sender)
-            // Another member may have stored the sender's former incarnation since. All have to say again that they have not.
+            // The sender has a new incarnation, and another member may have stored its old one meanwhile. So hear from all members again.
             if known.contains(where: { $0.node == sender.node && $0.memberID != sender.memberID }) {
                 known = [Configuration.Member(identity.memberID)]
             }

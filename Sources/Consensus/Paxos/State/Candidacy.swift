@@ -11,7 +11,7 @@ struct Candidacy: Hashable, Sendable {
     private(set) var phase: Phase
     /// The ballot whose leader released its lease in favour of this candidate.
     let released: Ballot?
-    /// The other replicas that may hold read leases of that ballot, and when those must be over.
+    /// The other replicas that may hold read leases of that ballot. The leases must have expired by `readLeasesEndAt`.
     private var holders: [NodeID]
     private var readLeasesEndAt: Instant
     /// When the candidacy began, or when a replica that it still waits for last sent a message.
@@ -53,8 +53,8 @@ struct Candidacy: Hashable, Sendable {
 
     var isPreVoting: Bool { if case .preVoting = phase { true } else { false } }
 
-    /// When the candidate gives up for lack of answers or parts. It waits longer for the write of its own ballot, since a new ballot would
-    /// only queue behind that write.
+    /// When the candidate gives up because answers or promise parts are missing. It waits longer for the write of its own ballot, since a
+    /// new ballot would only queue behind that write.
     var endsAt: Instant {
         if case .preparing(nil) = phase { return progressAt + settings.transferTimeout }
         return min(heardAt + settings.candidacyTimeout * settings.backoff + allowance, progressAt + settings.transferTimeout)
@@ -62,10 +62,10 @@ struct Candidacy: Hashable, Sendable {
 
     var deadline: Instant { min(endsAt, readLeasesEndAt, askedAt + settings.voteRetryInterval) }
 
-    /// A holder drops its read lease when it promises.
+    /// Whether a holder of a read lease has yet to promise. A holder drops its lease when it promises.
     var awaitsHolders: Bool { holders.contains { node in !promises.contains { $0.memberID.node == node } } }
 
-    /// Returns true once, when the read leases of the released ballot must be over.
+    /// Stops waiting for the holders once the released ballot's read leases must have expired. Returns true only on the call that does so.
     mutating func excuseHolders(at now: Instant) -> Bool {
         guard now >= readLeasesEndAt else { return false }
         holders = []
@@ -80,7 +80,7 @@ struct Candidacy: Hashable, Sendable {
         if withProgress { progressAt = now }
     }
 
-    /// Returns all voters that have granted the pre-vote. Nil if this grant is a duplicate or comes too late.
+    /// Counts a granted pre-vote, and returns all voters that have granted one. Nil if this grant is a duplicate or comes too late.
     mutating func count(preVoteOf voter: MemberID) -> [MemberID]? {
         guard case .preVoting(let granted) = phase, !granted.contains(voter) else { return nil }
         phase = .preVoting(granted: granted + [voter])
@@ -103,9 +103,9 @@ struct Candidacy: Hashable, Sendable {
         return (0..<promise.parts).first { !promise.received.contains($0) } ?? promise.parts
     }
 
-    /// Returns false if the part is not new.
+    /// Adds a part of a promise. Returns false if the part is not new.
     mutating func add(_ message: Promise, from memberID: MemberID, at now: Instant) -> Bool {
-        // Short parts travel by datagram. A missing one was lost, so the candidate may retry at once. An empty part announces long ones.
+        // Short parts travel by datagram, so a missing one was lost and may be retried immediately. An empty part announces long ones.
         let isLong = message.entries.isEmpty || message.entries.reduce(0) { $0 + $1.entry.byteCount } > settings.promptBytesMax
         var timeout = isLong ? settings.partTimeout : .zero
         // An acceptor whose chosen index has moved between two answers restarts its promise. Parts of the two answers must not be mixed.

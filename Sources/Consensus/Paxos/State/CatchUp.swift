@@ -1,7 +1,7 @@
 /// How a replica that is behind gets chosen slots: it fetches entries from one peer at a time, or awaits a snapshot. No fetch begins while
 /// it awaits a snapshot. The methods that return a `Bool` say whether to send `nextRequest` now.
 struct CatchUp: Hashable, Sendable {
-    /// A shorter run only repairs a loss.
+    /// The fewest entries in a long run. A shorter run means that the fetch only repairs a lost message.
     static let longRunEntries: Int = 8
 
     private var fetch: PendingFetch?
@@ -25,7 +25,7 @@ struct CatchUp: Hashable, Sendable {
     }
 
     struct AwaitedSnapshot: Hashable, Sendable {
-        /// An older snapshot is of no use.
+        /// The lowest slot that the snapshot may have.
         let atLeast: Slot
         let since: Instant
         /// A peer that is known to be up. Nil after a start, until a peer has sent a message.
@@ -86,7 +86,7 @@ struct CatchUp: Hashable, Sendable {
         current.heardAt = now
         current.answeredAt = answeredAt
         guard !isFollowed || current.hasGap else { return false }
-        // If latency took longer than the transfer, the next request asks for twice as much.
+        // If the wait for the first run was longer than the transfer itself, ask for twice as many runs next time.
         if now - answeredAt < answeredAt - current.sentAt { current.runs = min(current.runs * 2, settings.fetchRunsMax) }
         return true
     }

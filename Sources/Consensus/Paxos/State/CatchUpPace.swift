@@ -1,5 +1,5 @@
-/// Decides for what share of the time a leader takes writes, so that a follower catches up (docs/internals/snapshots.md, "Under load").
-/// A limit on slots a second would let clients' waits grow with their number, and slots differ in size.
+/// Decides for what share of the time a leader accepts writes, so that a follower catches up (docs/internals/snapshots.md, "Under load").
+/// It does not limit slots per second: clients' waits would then grow with the number of clients, and slots differ in size.
 ///
 /// The share is at least a quarter. A follower that needs less is faulty, and must not hold up its group.
 struct CatchUpPace: Hashable, Sendable {
@@ -17,19 +17,20 @@ struct CatchUpPace: Hashable, Sendable {
     }
 
     private static let interval = TimeSpan.milliseconds(2000)
-    /// A lower rate is no load, and says little about what a follower manages.
+    /// In slots per second. A lower write rate does not count as load, and says little about how fast a follower can apply.
     private static let rateMin = 20
     private static let shareMin = 0.25
     private static let restTime = TimeSpan.milliseconds(60_000)
 
     private(set) var share: Double = 1
     private var appliedRate = 0
-    /// Pauses have not helped this follower, so it causes none until then.
+    /// Pausing writes did not help this follower, so it causes no pauses before this time.
     private var restsUntil = Instant.zero
     private var sample: Sample?
     private var overtaking: Overtaking?
 
-    /// Compares the slots that leader and follower have applied. The follower is behind if it lacks an interval's slots, or more than `lagMax`.
+    /// Updates `share` from the applied indexes of leader and follower. The follower counts as behind if it lags by more than one
+    /// interval's writes, or by more than `lagMax` slots.
     mutating func review(leader: Slot, follower: Slot, lagMax: Int, at now: Instant) {
         let next = Sample(takenAt: now, leader: leader, follower: follower)
         guard let last = sample else { return sample = follower < leader ? next : nil }
@@ -51,19 +52,20 @@ struct CatchUpPace: Hashable, Sendable {
         share = wanted >= Self.shareMin && now >= restsUntil ? min(wanted, 1) : 1
     }
 
-    /// Notes that the follower needs a snapshot. If its last one was outrun, writes are slowed for up to twice as long as that has taken.
+    /// Records that the follower needs a snapshot. If the log was compacted past its previous snapshot, writes are slowed for up to twice
+    /// as long as that attempt took.
     mutating func noteOvertaken(at slot: Slot, _ now: Instant) {
         guard slot != overtaking?.slot else { return }
         overtaking = Overtaking(slot: slot, noticedAt: now, slowsUntil: now + (now - (overtaking?.noticedAt ?? now)) * 2)
     }
 }
 
-/// Turns a share of the time into pauses of at most 300 ms.
+/// Turns the share of time allowed for writes into pauses of at most 300 ms.
 struct WritePauses: Hashable, Sendable {
     private static let debtMax = 75.0
 
     private(set) var isPaused = false
-    /// The milliseconds that writes have had beyond their share.
+    /// For how many milliseconds writes have run beyond their share.
     private var debt = 0.0
 
     mutating func advance(by span: TimeSpan, share: Double) {

@@ -8,10 +8,10 @@ struct ChosenPrefix: Hashable, Sendable {
     private(set) var stamp: Stamp
     /// Ascending by slot. Empty before the bootstrap.
     private(set) var configurations: [ChosenConfiguration]
-    /// Ascending by slot. The last ones are in force.
+    /// Ascending by slot. The last element is in force.
     private(set) var settings: [ChosenSettings]
     private(set) var alpha: Int
-    /// The level that all first members support. The ledger keeps it as settings at slot 0. It holds only once the log has it.
+    /// The feature level that all first members support. The ledger stores it as settings at slot 0. It applies only once it is in the log.
     var firstLevel: FeatureLevel
     private let supportedLevel: FeatureLevel
 
@@ -32,7 +32,7 @@ struct ChosenPrefix: Hashable, Sendable {
     var open: ArraySlice<ChosenConfiguration> { configurations.isEmpty ? [] : configurations[index(governing: upTo.next)...] }
     var hasWitnesses: Bool { open.contains { $0.configuration.members.contains { $0.isWitness } } }
 
-    /// The members of the open configurations, ascending by node. If two name different lives of a node, the newer one counts.
+    /// The members of the open configurations, ascending by node. If they list different incarnations of a node, the newer one wins.
     var activeMembers: [Configuration.Member] {
         var members = newest?.members ?? []
         for older in open.dropLast().reversed() {
@@ -44,7 +44,7 @@ struct ChosenPrefix: Hashable, Sendable {
     func isMember(_ memberID: MemberID) -> Bool { open.contains { $0.configuration.names(memberID) } }
     func isVoter(_ memberID: MemberID) -> Bool { open.contains { $0.configuration.isVoter(memberID) } }
 
-    /// Whether these lives are a quorum of every configuration that governs open slots.
+    /// Whether these members are a quorum of every configuration that governs open slots.
     func isQuorum(_ memberIDs: [MemberID]) -> Bool {
         open.allSatisfy { open in memberIDs.count { open.configuration.isVoter($0) } >= open.configuration.quorum }
     }
@@ -75,7 +75,7 @@ struct ChosenPrefix: Hashable, Sendable {
         configurations.append(chosen)
     }
 
-    /// Returns the configurations that it has adopted. A snapshot may lack those that govern only older slots.
+    /// Adopts a snapshot's state, and returns the adopted configurations. A snapshot may lack those that govern only older slots.
     mutating func install(_ snapshot: InstalledSnapshot) -> [ChosenConfiguration] {
         upTo = max(upTo, snapshot.appliedUpTo)
         stamp = max(stamp, snapshot.stamp)

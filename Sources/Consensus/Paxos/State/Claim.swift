@@ -1,15 +1,15 @@
-/// A message that depends on no write, so it may be sent at once.
+/// A message that does not depend on a pending write, so it may be sent immediately.
 enum ImmediateMessage {
     case introduction(Introduction)
     case preVote(PreVote)
     case preVoteReply(PreVoteReply)
     case rejection(Rejection)
-    /// The ballot is durable since phase 1. The leader's own vote counts separately, once its own write is durable.
+    /// The ballot was made durable in phase 1. The leader's own vote counts separately, once its own write is durable.
     case accept(Accept)
     case heartbeat(Heartbeat)
-    /// Reports only what is durable already. The lease that it grants lives in memory, and a restarted replica waits until that must be over.
+    /// Reports only what is durable already. The lease that it grants is not stored: a restarted replica waits until it must have expired.
     case heartbeatReply(HeartbeatReply)
-    /// The leader's promises live in memory too.
+    /// A read lease is not stored either.
     case readGrant(ReadGrant)
     case fetch(Fetch)
     case chosenEntries(ChosenEntries)
@@ -45,7 +45,7 @@ enum Claim: Hashable, Sendable {
     /// The ledger holds the rows of every slot up to here. They were known to be chosen when a new ballot began.
     case choose(upTo: Slot)
     case enter(Stage)
-    /// This replica remembers a peer's start, and may address messages to it.
+    /// This replica has stored a peer's boot, and may address messages to it.
     case remember(ReplicaIdentity)
 
     func covers(_ message: Message) -> Bool {

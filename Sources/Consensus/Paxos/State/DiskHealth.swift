@@ -12,7 +12,7 @@ struct DiskHealth: Hashable, Sendable {
     /// One bit for each of the last eight syncs. It is set for a slow one.
     private var recent: UInt8 = 0
     private var average: TimeSpan = .zero
-    /// Since when half of the recent syncs are slow.
+    /// Since when at least half of the recent syncs have been slow.
     private(set) var suspectedSince: Instant?
     /// The average sync time when the disk was last found slow. Nil once it has recovered.
     private(set) var slowTime: TimeSpan?
@@ -21,7 +21,8 @@ struct DiskHealth: Hashable, Sendable {
     /// When an idle replica has to sync, in order to learn whether its disk has recovered.
     private(set) var probeDueAt: Instant = .distantFuture
 
-    /// The time by which replicas compare their disks. Single slow syncs do not raise it to `slowSync`, since no probe would correct that.
+    /// The sync time that replicas use to compare their disks. Isolated slow syncs do not raise it to `slowSync`, since no probe would
+    /// follow to correct it.
     var syncTime: TimeSpan { slowTime ?? (suspectedSince != nil ? average : min(average, Self.slowSync - .milliseconds(1))) }
 
     mutating func record(syncTime time: TimeSpan, at now: Instant) {
@@ -37,7 +38,8 @@ struct DiskHealth: Hashable, Sendable {
         probeDueAt = suspectedSince == nil && slowTime == nil ? .distantFuture : now + probeInterval(after: time, at: now)
     }
 
-    /// A node may have many ledgers on this disk. So probes become rare while it stays slow, and while it only waits for `recoveryTime`.
+    /// The time until the next probe sync. A node may have many ledgers on this disk, so probes become rare while the disk stays slow, and
+    /// while only `recoveryTime` remains to pass.
     private func probeInterval(after time: TimeSpan, at now: Instant) -> TimeSpan {
         let wanted: TimeSpan =
             if time >= Self.slowSync {

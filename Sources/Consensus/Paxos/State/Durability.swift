@@ -1,7 +1,7 @@
 import DecreeInvariants
 
-/// A claim whose write has been synced. Only `Durability` makes one, and only for a receipt. `prepare`, `promise` and `accepted` can't be
-/// sent without it.
+/// A claim whose write has been synced. Only `Durability` creates one, and only from a `SyncReceipt`. `prepare`, `promise` and `accepted`
+/// can't be sent without it.
 struct DurableClaim: Hashable, Sendable {
     let claim: Claim
 
@@ -23,11 +23,11 @@ struct Durability: Hashable, Sendable {
     private var durableUpTo: Slot
     /// The first slot of fetched entries whose write is not synced.
     private var unsyncedFetch: Slot?
-    /// The chosen index of the last write that carried one.
+    /// The chosen index in the last write that included one.
     private(set) var chosenWritten: Slot
     /// Since when `chosenWritten` lags behind the chosen index. Nil while it does not.
     private(set) var chosenLagsSince: Instant?
-    /// How many times longer than usual that index may wait for another write.
+    /// How many times longer than usual the chosen index may wait for another write.
     var chosenDelayFactor: Int64 = 1
     /// The ledger's durable chosen index, or a lower one. Only a group with witnesses tracks it.
     private(set) var chosenSynced: Slot
@@ -48,14 +48,14 @@ struct Durability: Hashable, Sendable {
     var isStagePending: Bool { pending.contains { if case .enter = $0.claim { true } else { false } } }
     var acknowledgement: Acknowledgement { if case .accept(let message)? = lastAcceptance?.claim { message } else { .none } }
 
-    /// A chosen slot up to here has its row synced.
+    /// Every chosen slot up to here has its row synced.
     var syncedUpTo: Slot { unsyncedFetch.map { min(durableUpTo, $0.previous) } ?? durableUpTo }
 
     func isAcceptancePending(at ballot: Ballot) -> Bool {
         pending.contains { if case .accept(let message) = $0.claim { message.ballot == ballot } else { false } }
     }
 
-    /// Returns the number of a new write, which may carry a chosen index.
+    /// Returns the number of a new write. `chosenUpTo` is the chosen index that the write stores, if any.
     mutating func issueWrite(chosenUpTo: Slot?, at now: Instant) -> UInt64 {
         if let chosenUpTo {
             chosenWritten = chosenUpTo
@@ -97,8 +97,8 @@ struct Durability: Hashable, Sendable {
         }
     }
 
-    /// Above the chosen index, a new ballot may overwrite what an earlier one made durable. Up to the chosen index, some rows may not be
-    /// synced yet, and the earlier ballot's claims no longer count. So new claims replace them.
+    /// Resets the durable index for a new ballot. Above the chosen index, that ballot may overwrite what an earlier one made durable. Up to
+    /// the chosen index, some rows may not be synced yet, and the earlier ballot's claims no longer count. So new claims replace them.
     mutating func beginBallot(accepted: Acknowledgement, chosenUpTo: Slot) {
         guard lastSynced < lastWrite else { return durableUpTo = accepted.upTo }
         if durableUpTo < chosenUpTo { hold(.choose(upTo: chosenUpTo)) }
@@ -117,7 +117,7 @@ struct Durability: Hashable, Sendable {
         durableUpTo = max(durableUpTo, end)
     }
 
-    /// Counts writes from the last synced one, and returns by how much their numbers have shrunk.
+    /// Renumbers the writes so that the last synced one is 0, and returns the offset that was subtracted.
     mutating func renumber() -> UInt64 {
         let offset = lastSynced
         pending = pending.map { PendingClaim(write: $0.write - offset, claim: $0.claim) }

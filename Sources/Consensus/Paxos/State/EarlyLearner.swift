@@ -19,7 +19,7 @@ struct EarlyLearner: Hashable, Sendable {
         votes.insert(Vote(memberID: memberID, upTo: slot), at: votes.firstIndex { $0.memberID.node > memberID.node } ?? votes.count)
     }
 
-    /// The highest marked slot that a quorum and all holders have acknowledged. `own` is the acknowledgement of `node`, which is this replica.
+    /// The highest marked slot that a quorum and all holders have acknowledged. `own` is the acknowledgement of this replica, `node`.
     func chosenUpTo(own: Slot, of node: NodeID, in configuration: Configuration) -> Slot {
         guard let mark else { return .none }
         var end: Slot = min(mark.upTo, own)

@@ -4,21 +4,21 @@ struct ElectionTimer: Hashable, Sendable {
     private(set) var contactAt: Instant
     private(set) var leader: NodeID?
     private(set) var leaderBallot = Ballot.zero
-    /// This replica grants no pre-vote before this moment, since a live leader may not have contacted this process yet.
+    /// Until this moment the replica refuses pre-votes, since a live leader may not have contacted this process yet.
     let startupEndsAt: Instant
     /// This replica lets others campaign first until this moment.
     private var backsOffUntil: Instant
     /// The highest round seen in any message, promised or not.
     private var highestRound: UInt64 = 0
-    /// The source of jitter. Each tick brings a new one.
+    /// The source of jitter. Each tick supplies a new random number.
     var random: UInt64
-    /// How much longer than usual this replica waits for a quorum, as a candidate and as a leader. It is zero until an answer comes too late
-    /// (docs/internals/paxos.md, "Far quorums").
+    /// How much longer than usual this replica waits for a quorum, as a candidate and as a leader. It is zero until an answer comes too
+    /// late (docs/internals/paxos.md, "Far quorums").
     private(set) var allowance: TimeSpan = .zero
     private var timedOut: TimedOutCandidacy?
     /// When the stream to the leader closed.
     private var closedAt: Instant?
-    /// The preferred leader's first candidacy after its start has no jitter.
+    /// Whether the next candidacy skips the jitter. That is so for the preferred leader's first candidacy after a start.
     private var standsFirst: Bool
     private var hasYielded = false
     /// A pre-vote that came shortly before this replica could grant it.
@@ -32,7 +32,7 @@ struct ElectionTimer: Hashable, Sendable {
 
     /// - Parameter isPreferred: nil if the group prefers no leader.
     init(aloneSince: Instant, isPreferred: Bool?, random: UInt64, _ settings: Settings, at now: Instant) {
-        // A process that took long to start may campaign at once. A live leader and its followers refuse it anyway.
+        // A process that took long to start may campaign immediately. A live leader and its followers refuse it anyway.
         contactAt = max(aloneSince, now - settings.electionTimeout)
         startupEndsAt = now + settings.heartbeatInterval * 2
         // If all nodes start together, the preferred leader campaigns first. That saves a handover.
@@ -49,20 +49,21 @@ struct ElectionTimer: Hashable, Sendable {
         return max(contactAt + settings.usualTimeout * timeoutFactor, earliest) + jitter
     }
 
-    /// When the leader counts as gone. This replica's own back-off must not hold up a candidate that is not late.
+    /// When the leader counts as gone. This ignores the replica's own back-off, which must not delay a candidate that is on time.
     func expiresAt(_ settings: Settings) -> Instant {
         min(contactAt + settings.usualTimeout, crashNoticedAt(settings) ?? .distantFuture)
     }
 
-    /// Nil unless the leader's stream has closed, and only stragglers have come since.
+    /// When the leader counts as crashed because its stream closed. Nil if it has not closed, or if the leader was heard from more than
+    /// `stragglerTime` later.
     private func crashNoticedAt(_ settings: Settings) -> Instant? {
         closedAt.flatMap { contactAt <= $0 + settings.stragglerTime ? $0 + settings.stragglerTime : nil }
     }
 
     mutating func noteClosedStream(to node: NodeID, at now: Instant) { if node == leader { closedAt = now } }
 
-    /// Lets another candidate go first, and returns true. It does so only once for each attempt of its own, since the other may be unable
-    /// to win.
+    /// Lets another candidate go first, and returns whether it did. It yields only once for each attempt of its own, since the other
+    /// candidate may be unable to win.
     mutating func yield(at now: Instant, _ settings: Settings) -> Bool {
         guard !exchange(&hasYielded, with: true) else { return false }
         backsOffUntil = max(backsOffUntil, now + settings.electionTimeout + allowance)
@@ -94,14 +95,16 @@ struct ElectionTimer: Hashable, Sendable {
         timedOut = TimedOutCandidacy(ballot: candidacy.ballot, wasPreVoting: candidacy.isPreVoting, waitingSince: candidacy.progressAt)
     }
 
-    /// Measures the first answer to the candidacy that has timed out last. Silence measures nothing, so a partition leaves the timeouts short.
+    /// Sets `allowance` from the first late answer to the candidacy that timed out last. Without an answer nothing changes, so a partition
+    /// leaves the timeouts short.
     mutating func noteLateAnswer(to ballot: Ballot, isPreVote: Bool, at now: Instant, _ settings: Settings) {
         guard let asked = timedOut, asked.ballot == ballot, asked.wasPreVoting == isPreVote else { return }
         allowance = min(now - asked.waitingSince, settings.roundTripMax)
         timedOut = nil
     }
 
-    /// A leader that hands over to a far replica asks for a grant that is longer by two round trips. So the grant tells the distance.
+    /// Estimates the round trip from the grant before a handover: a leader that hands over to a distant replica asks for a grant that is
+    /// longer by two round trips.
     mutating func noteHandover(grantedFor span: TimeSpan, _ settings: Settings) {
         allowance = max(allowance, min((span - settings.usualTimeout) / 2, settings.roundTripMax))
     }
@@ -111,8 +114,8 @@ struct ElectionTimer: Hashable, Sendable {
         timedOut = nil
     }
 
-    /// The node limits how many of its replicas campaign at once. A refused replica retries less often the longer it has waited. The jitter
-    /// spreads the retries, so that the node's capacity is not idle between them.
+    /// Backs off after the node has refused an election, since it limits how many of its replicas campaign concurrently. A replica retries
+    /// less often the longer it has waited. The jitter spreads the retries, so that the node's capacity is not idle between them.
     mutating func backOffAfterRefusal(at now: Instant, _ settings: Settings) {
         let longest = min((now - contactAt) / 4, settings.electionTimeout * 3)
         backsOffUntil = now + (longest - longest / 64 * Int64(random % 64))

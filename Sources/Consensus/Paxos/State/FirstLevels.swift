@@ -1,18 +1,19 @@
-/// What the first members' programs support, as a bootstrapping replica has heard it (docs/internals/feature-levels.md, "The first level").
+/// The feature levels that the first members have reported to a bootstrapping replica
+/// (docs/internals/feature-levels.md, "The first level").
 struct FirstLevels: Hashable, Sendable {
-    /// One life of each node.
+    /// Holds at most one incarnation for each node.
     private var levels: [MemberID: FeatureLevel]
 
     init(own memberID: MemberID, supporting level: FeatureLevel) { levels = [memberID: level] }
 
     var nodes: [NodeID] { levels.keys.map(\.node).sorted() }
 
-    /// What a ready replica says that it supports. From the fourth level on it speaks for all first members, since they need not all
-    /// reach each other. Earlier releases speak only for themselves.
+    /// The level that a replica in the `ready` stage announces. Level 4 and above is announced on behalf of all first members, since they
+    /// may not all reach each other. Earlier releases announce only their own level.
     static func announced(firstLevel: FeatureLevel, supported: FeatureLevel) -> FeatureLevel { max(firstLevel, min(supported, .v3)) }
 
     mutating func learn(from message: Introduction, of sender: ReplicaIdentity) {
-        // Every link begins with the wire version of release 0.1.0, which has no level. Only that release has starts without a number.
+        // Every link starts with the wire version of release 0.1.0, which carries no level. Only that release's boots lack a random number.
         guard message.recollection != nil || !sender.boot.hasNumber else { return }
         let isOfAll: Bool = message.stage == .ready && message.supportedLevel >= .v4
         for memberID in isOfAll ? message.members.map(\.memberID) : [sender.memberID]

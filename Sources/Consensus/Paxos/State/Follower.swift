@@ -1,6 +1,6 @@
 /// What a leader knows of one follower, from its heartbeat replies.
 struct Follower: Hashable, Sendable {
-    /// A later life of the same node has acknowledged nothing, so it gets a `Follower` of its own.
+    /// A later incarnation of the same node has acknowledged nothing, so it gets a `Follower` of its own.
     let memberID: MemberID
     var window: SendWindow
     var holder = LeaseHolder()
@@ -11,9 +11,9 @@ struct Follower: Hashable, Sendable {
     var isQuiescent = false
     /// The newest `Heartbeat.sentAt` that the follower has echoed.
     private(set) var echoed: Instant?
-    /// When the lease ends that the follower has granted.
+    /// The end of the lease that the follower has granted.
     private(set) var grantEnd: Instant?
-    /// When a learner that waits for its first snapshot has last introduced itself. It answers no heartbeat yet.
+    /// When a learner that waits for its first snapshot last introduced itself. It does not answer heartbeats yet.
     var introducedAt: Instant?
     private(set) var repliedAt: Instant?
     private(set) var appliedUpTo = Slot.none
@@ -26,16 +26,16 @@ struct Follower: Hashable, Sendable {
     private(set) var reach = 0
     /// Since when the follower has reached more voters than the leader.
     private(set) var reachesMoreSince: Instant?
-    /// Since when the follower's table has followed the leader's in time.
+    /// Since when the follower's table has kept up with the leader's.
     private(set) var currentSince: Instant?
-    /// Whether the last reply lacked more than α of the slots that the leader had applied.
+    /// Whether, in its last reply, the follower's applied index was more than α slots behind the leader's.
     private var isFarBehind = false
     /// Since when the follower has applied more than the leader.
     private var aheadSince: Instant?
     /// What the leader had applied at `markedAt`.
     private var mark = Slot.none
     private var markedAt = Instant.zero
-    /// The follower's newest probe, and the boot on whose clock it was read.
+    /// The follower's newest probe. It was read from the clock of `probeBoot`.
     private var probe: Instant?
     private var probeBoot = Boot.unknown
     /// A probe that waits for a quorum to confirm leadership after its arrival at `waitingSince`. Newer probes do not replace it, or else
@@ -51,7 +51,7 @@ struct Follower: Hashable, Sendable {
     var node: NodeID { memberID.node }
     var acknowledged: Slot { window.acknowledged }
 
-    /// How long the newest answered heartbeat and its reply have taken.
+    /// The round trip time of the newest answered heartbeat.
     var roundTrip: TimeSpan {
         guard let echoed, let repliedAt else { return .zero }
         return repliedAt - echoed
@@ -59,7 +59,7 @@ struct Follower: Hashable, Sendable {
 
     func hasReplied(within span: TimeSpan, at now: Instant) -> Bool { repliedAt.map { now - $0 <= span } ?? false }
 
-    /// Like `hasReplied`, but only the group's own heartbeats count. The node's heartbeats report nothing of the follower.
+    /// Like `hasReplied`, but counts only the group's own heartbeats. Replies to the node's shared heartbeats carry no follower state.
     func hasReported(within span: TimeSpan, at now: Instant) -> Bool { now - markedAt <= span }
 
     /// Whether the follower has replied under this ballot, and then stopped.
@@ -76,8 +76,8 @@ struct Follower: Hashable, Sendable {
             && hasReplied(within: settings.heartbeatInterval * 4 * settings.backoff, at: now)
     }
 
-    /// - Parameter boot: the follower's current start.
-    /// - Parameter lease: the span that the answered heartbeat has asked for.
+    /// - Parameter boot: the follower's current boot.
+    /// - Parameter lease: the lease duration that the answered heartbeat asked for.
     mutating func record(_ reply: HeartbeatReply, lease: TimeSpan, boot: Boot, _ settings: Settings, at now: Instant) {
         if hasGoneSilent(at: now, settings) {
             currentSince = nil
@@ -106,15 +106,15 @@ struct Follower: Hashable, Sendable {
         }
     }
 
-    /// A follower keeps up if it has applied what the leader had applied `allowedLag` earlier. One whose ledger or table
-    /// stalls does not, however few entries it lacks. Otherwise leadership could move to a replica that can't answer.
+    /// Updates whether the follower keeps up, which it does if it has applied what the leader had applied `allowedLag` earlier. One whose
+    /// ledger or table stalls does not, however few entries it lacks. Otherwise leadership could move to a replica that can't answer.
     ///
     /// A lag of more than α slots counts only while it lasts. A distant follower has one after each burst of writes.
     mutating func compare(leaderApplied: Slot, leaderReach: Int, _ settings: Settings, at now: Instant) {
         reachesMoreSince = reach > leaderReach ? reachesMoreSince ?? now : nil
         aheadSince = appliedUpTo > leaderApplied ? aheadSince ?? now : nil
         isFarBehind = appliedUpTo.distance(to: leaderApplied) > settings.alpha
-        // A follower that is still catching up gets no newer mark, so its trial begins as soon as it is near.
+        // Clear `mark` for a follower that is still catching up, so that it counts as current as soon as it is near.
         if isFarBehind, currentSince == nil {
             mark = .none
         } else if now - markedAt >= allowedLag(settings) {
@@ -124,7 +124,7 @@ struct Follower: Hashable, Sendable {
         }
     }
 
-    /// No reply can report what the leader has applied within the last round trip.
+    /// The tolerated lag. It exceeds a round trip, since no reply can reflect what the leader applied within the last one.
     private func allowedLag(_ settings: Settings) -> TimeSpan { max(settings.handoverSteadiness / 2, roundTrip * 3 / 2) }
 
     func isAhead(of leaderApplied: Slot, for span: TimeSpan, at now: Instant) -> Bool {

@@ -1,8 +1,8 @@
 /// Detects that a directory was restored from an older copy (docs/internals/rollback.md).
 ///
-/// A replica stores a peer's start durably before it addresses a message to it, and handles only messages addressed to its own current
-/// start. So every replica that has exchanged a vote with a start remembers that start. It replaces the start with a later one only after
-/// the peer has answered a message addressed to the old one. An older copy does not know the old start, and stops voting.
+/// A replica stores a peer's boot durably before it addresses a message to it, and handles only messages addressed to its own current boot.
+/// So every replica that has exchanged a vote with a boot remembers that boot. It replaces the boot with a later one only after the peer
+/// has answered a message addressed to the old one. An older copy does not know the old boot, and stops voting.
 struct Handshake: Hashable, Sendable {
     private let boot: Boot
     /// The starts of this incarnation that the ledger holds.
@@ -16,7 +16,7 @@ struct Handshake: Hashable, Sendable {
         self.timesOutAt = timesOutAt
     }
 
-    /// Release 0.1.0 draws no random number for a start, and accepts its peers' starts without a handshake.
+    /// False for release 0.1.0, whose boots have no random number, and which accepts its peers' boots without a handshake.
     var isRequired: Bool { boot.hasNumber }
 
     /// Whether every peer has said what it remembers of this replica, or the wait has timed out.
@@ -24,7 +24,7 @@ struct Handshake: Hashable, Sendable {
 
     func retryInterval(at now: Instant, _ settings: Settings) -> TimeSpan { settings.introductionInterval * (now < timesOutAt ? 1 : 10) }
 
-    /// What the sender remembers of this incarnation and the ledger lacks, if anything.
+    /// Returns something that the sender remembers of this incarnation but the ledger lacks. Nil if there is nothing.
     func rollbackEvidence(in envelope: Envelope, promised: Ballot, chosenUpTo: Slot, log: Log) -> RollbackEvidence? {
         let addressed = envelope.to.boot
         if addressed != boot, addressed != .unknown, !hasStarted(as: addressed) { return .start(addressed) }
@@ -38,7 +38,7 @@ struct Handshake: Hashable, Sendable {
 
     private func hasStarted(as other: Boot) -> Bool {
         if other.hasNumber { return starts.contains(other) }
-        // Release 0.1.0 counted that start, and drew no number.
+        // A boot without a random number comes from release 0.1.0, so only the counts can be compared.
         return other <= boot && !isRequired || starts.contains { !$0.hasNumber && other <= $0 }
     }
 }

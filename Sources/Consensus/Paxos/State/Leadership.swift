@@ -12,7 +12,7 @@ struct Leadership: Hashable, Sendable {
     private var lastStamp: Stamp
     /// Whether the table has applied `ownEntry`. From then on the leader may answer reads.
     private(set) var isReady = false
-    /// A follower may take the slots up to here for chosen before this leader does.
+    /// A follower may treat the slots up to here as chosen before this leader does.
     private(set) var markedUpTo: Slot = .none
     var followers: [Follower]
     var leaseSpans = LeaseSpans()
@@ -21,7 +21,7 @@ struct Leadership: Hashable, Sendable {
     private(set) var pacedFor: NodeID?
     private(set) var nextHeartbeat: Instant
     private(set) var lastHeartbeat: Instant
-    /// Since when heartbeats offer quiescence. Nothing has been proposed since.
+    /// Since when heartbeats have offered quiescence. Nothing has been proposed since.
     private(set) var offersQuiescenceSince: Instant?
     private(set) var handover: PendingHandover?
     /// No handover begins before this moment. A handover that times out postpones it.
@@ -64,10 +64,10 @@ struct Leadership: Hashable, Sendable {
     func follower(at node: NodeID) -> Follower? { followers.first { $0.node == node } }
     func hasSentNoEntries(for span: TimeSpan, at now: Instant) -> Bool { followers.allSatisfy { now - $0.window.sentAt > span } }
 
-    /// How long this leader has listened to a follower without a reply.
+    /// How long a follower has not replied, counted from `since` at the earliest.
     func silence(of follower: Follower?, at now: Instant) -> TimeSpan { now - max(follower?.repliedAt ?? since, since) }
 
-    /// The highest level that all members support. Nil while a member is silent, since it may come back with an older program.
+    /// The highest feature level that all members support. Nil while a member is silent, since it may come back with an older release.
     func levelSupportedByAll(at now: Instant, _ settings: Settings) -> FeatureLevel? {
         guard followers.allSatisfy({ $0.hasReplied(within: settings.peerTimeout, at: now) }) else { return nil }
         return followers.reduce(settings.supportedLevel) { min($0, $1.supportedLevel) }
@@ -101,7 +101,7 @@ struct Leadership: Hashable, Sendable {
 
     mutating func hastenHeartbeat(to moment: Instant) { nextHeartbeat = min(nextHeartbeat, moment) }
 
-    /// Decides whether writes pause until the next heartbeat. A follower with a slow disk or without room slows nothing.
+    /// Decides whether writes pause until the next heartbeat. Writes are not slowed for a follower with a slow or full disk.
     mutating func pace(at now: Instant, _ settings: Settings) -> Notice? {
         let intact = followers.lazy.filter {
             !$0.hasGoneSilent(at: now, settings) && $0.hasFreeSpace && $0.syncTime ?? .zero < DiskHealth.slowSync

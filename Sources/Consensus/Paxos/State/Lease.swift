@@ -5,7 +5,8 @@ struct LeaseGrant: Hashable, Sendable {
     private var ballot = Ballot.zero
     private var until: Instant
 
-    /// - Parameter aloneSince: since when no earlier process can have granted anything. A directory's first process has no predecessor.
+    /// - Parameter aloneSince: the time after which no earlier process can have granted a lease. A directory's first process has no
+    ///   predecessor.
     init(boot: Boot, aloneSince: Instant, settings: Settings) {
         guardedUntil = boot.count > 1 ? aloneSince + settings.grantSpan(for: settings.lease) : aloneSince
         until = aloneSince
@@ -26,19 +27,19 @@ struct LeaseGrant: Hashable, Sendable {
 
 /// A follower's read lease under the ballot that it has promised (docs/internals/distance.md, "Read leases").
 struct HeldLease: Hashable, Sendable {
-    /// The probe of the first grant. Whatever returns a later probe was sent under this ballot.
+    /// The probe of the first grant. Any message that echoes a later probe was sent under this ballot.
     let since: Instant
     var endsAt: Instant
 }
 
-/// How fresh this replica's table is. The replica sends the leader a probe, the time on its own clock. A leader that certainly led after
-/// the probe arrived answers with its chosen index.
+/// Tracks how fresh this replica's table is. The replica sends the leader a probe, which is a reading of its own clock. A leader that is
+/// sure that it still led after the probe arrived answers with its chosen index.
 struct Freshness: Hashable, Sendable {
     /// The table holds everything acknowledged before this moment.
     private(set) var asOf: Instant?
     /// Answers to probes whose slots are not applied yet, ascending.
     private var pending: [Answer] = []
-    /// Older probes are from before a pause, and do not count.
+    /// Probes before this time are ignored, since they predate a pause of the machine.
     let notBefore: Instant?
     private static let pendingMax = 64
 

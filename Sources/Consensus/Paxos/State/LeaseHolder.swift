@@ -8,9 +8,10 @@ struct LeaseHolder: Hashable, Sendable {
         case needsTrial
     }
 
-    /// No slot is shown without the follower before this moment. Nil once the leader has excused it.
+    /// When the read lease ends. Until then, no slot becomes visible without the follower's acknowledgement. Nil if the leader does not
+    /// wait for it.
     private(set) var endsAt: Instant?
-    /// Slots up to here may have been shown without the follower.
+    /// Slots up to here may have become visible without the follower's acknowledgement.
     private(set) var admittedAfter: Slot = .none
     /// A proposed slot by which the leader measures whether the follower is late.
     private var sample: Sample?
@@ -28,7 +29,8 @@ struct LeaseHolder: Hashable, Sendable {
 
     var holdsLease: Bool { endsAt != nil }
 
-    /// Judges a follower by its reply to the heartbeat of `sentAt`. Lateness is measured between two sendings, so distance does not count.
+    /// Decides on a read lease from the follower's reply to the heartbeat of `sentAt`. Lateness is measured between two send times on the
+    /// leader, so network distance does not count.
     mutating func review(acknowledged: Slot, last: Slot, sentAt: Instant, _ settings: Settings, at now: Instant) -> Verdict {
         let isOwed: Bool = acknowledged < sample?.slot ?? .none
         let age: TimeSpan = sample.map { sentAt - $0.takenAt } ?? .zero
@@ -49,7 +51,8 @@ struct LeaseHolder: Hashable, Sendable {
         return isOwed ? .refuse : .grant
     }
 
-    /// Measures how long the follower takes for the slot, unless it still owes an earlier one. For one without a lease this begins a trial.
+    /// Starts timing the follower's acknowledgement of `slot`, unless an earlier slot is still being timed. For a follower without a lease,
+    /// this begins a trial.
     mutating func expect(_ slot: Slot, acknowledged: Slot, at now: Instant) {
         if acknowledged >= sample?.slot ?? .none { sample = acknowledged < slot ? Sample(slot: slot, takenAt: now) : nil }
     }

@@ -1,5 +1,5 @@
-/// Chooses how long a lease a leader asks for, and remembers what each heartbeat has asked for (docs/internals/leases.md, "The span").
-/// A short lease shortens the failover after a crash. If it lapses, reads ask a quorum.
+/// Chooses the duration (span) of the lease that a leader asks for, and remembers what each heartbeat asked for
+/// (docs/internals/leases.md, "The span"). A short lease shortens the failover after a crash. If it lapses, reads ask a quorum.
 struct LeaseSpans: Hashable, Sendable {
     private struct Period: Hashable, Sendable {
         let start: Instant
@@ -10,22 +10,23 @@ struct LeaseSpans: Hashable, Sendable {
     private static let calmTime = TimeSpan.milliseconds(10_000)
     private static let factorMax: Int64 = 4
 
-    /// All heartbeats of a period have asked for the same span. Ascending.
+    /// The periods in which all heartbeats asked for the same span. Ascending.
     private var periods: [Period] = []
     /// The longest recent round trip to a quorum. Nil before the first.
     private var roundTrip: TimeSpan?
     private var factor: Int64 = 1
     private var lapsedAt = Instant.zero
 
-    /// The span that lasts until the next heartbeat is answered.
+    /// The shortest span that lasts until the next heartbeat is answered.
     func shortest(interval: TimeSpan, _ settings: Settings) -> TimeSpan {
         roundTrip.map { min((interval + settings.leaseMargin + $0 * 3 / 2) * factor, settings.lease) } ?? settings.lease
     }
 
-    /// The span that a reply to the heartbeats of this moment grants. Zero if they are so old that it is over anyway.
+    /// The span granted by a reply to the heartbeats sent at `sentAt`. Zero if they are so old that the lease has expired anyway.
     func span(askedAt sentAt: Instant) -> TimeSpan { periods.last { $0.start <= sentAt }?.span ?? .zero }
 
-    /// Returns the span that heartbeats have to ask for now. A reply names only the moment, so all of one moment ask for the same.
+    /// Returns the span that heartbeats have to ask for now. A reply echoes only the send time, so all heartbeats with the same send time
+    /// must ask for the same span.
     mutating func ask(for span: TimeSpan, at now: Instant, lastAskedAt: Instant, _ settings: Settings) -> TimeSpan {
         if let last = periods.last, last.span == span || now <= lastAskedAt { return last.span }
         while periods.count > 1, periods[1].start + settings.lease <= now { periods.removeFirst() }
@@ -41,7 +42,7 @@ struct LeaseSpans: Hashable, Sendable {
         lapsedAt = now
     }
 
-    /// Notes that a read has found the lease over since `end`. Each lapse doubles the span once.
+    /// Records that a read found the lease expired since `end`. Each lapse doubles the span once.
     mutating func noteLapse(at end: Instant) {
         guard roundTrip != nil, end > lapsedAt else { return }
         factor = min(factor * 2, Self.factorMax)

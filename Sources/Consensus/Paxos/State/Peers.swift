@@ -1,11 +1,11 @@
-/// The incarnation and start under which this replica addresses each peer, and what it remembers of them for the `Handshake`.
+/// The incarnation and boot under which this replica addresses each peer, and what it remembers of them for the `Handshake`.
 struct Peers: Hashable, Sendable {
     struct Peer: Hashable, Sendable {
         let node: NodeID
         var incarnation = Incarnation.unknown
-        /// The start that messages are addressed to. One with a number is durable here.
+        /// The boot that messages are addressed to. If it has a random number, it is stored durably here.
         var boot = Boot.unknown
-        /// A newer start whose write is not synced yet.
+        /// A newer boot whose write is not synced yet.
         var pendingBoot = Boot.unknown
         /// Whether the peer has answered this replica's handshake.
         var hasAnswered = false
@@ -18,14 +18,14 @@ struct Peers: Hashable, Sendable {
     /// A non-member that has introduced itself. A membership change may add it.
     struct Newcomer: Hashable, Sendable {
         let memberID: MemberID
-        /// The highest level that its program supports.
+        /// The highest feature level that it supports.
         let level: FeatureLevel
     }
 
     private let ownNode: NodeID
     /// Ascending by node.
     private(set) var all: [Peer] = []
-    /// The last one of each node, ascending by node.
+    /// The latest newcomer of each node, ascending by node.
     private var newcomers: [Newcomer] = []
     /// A configuration that a peer has reported, newer than any known here to be chosen. This replica fetches from its members, but counts
     /// none of their votes.
@@ -59,7 +59,7 @@ struct Peers: Hashable, Sendable {
         }
     }
 
-    /// Adds the members of a chosen configuration. Messages are addressed to the lives that the newest known configuration names.
+    /// Adds the members of a chosen configuration. Messages are addressed to the incarnations in the newest known configuration.
     mutating func include(_ configuration: Configuration) {
         if let newer = newerConfiguration, newer.number <= configuration.number { newerConfiguration = nil }
         include(configuration.members.map(\.node))
@@ -94,7 +94,7 @@ struct Peers: Hashable, Sendable {
 
     // MARK: Starts
 
-    /// Whether a message comes from the remembered start. Starts of release 0.1.0 need no handshake: the newest one counts.
+    /// Whether a message comes from the remembered boot. Boots of release 0.1.0 need no handshake: the newest one counts.
     mutating func admit(_ sender: ReplicaIdentity) -> Bool {
         guard let index = index(of: sender.node) else { return false }
         let isSameIncarnation = all[index].incarnation == sender.incarnation
@@ -104,14 +104,14 @@ struct Peers: Hashable, Sendable {
         return true
     }
 
-    /// Returns what the ledger has to store before messages are addressed to this start. Nil if it is being stored already.
+    /// Returns what the ledger has to store before messages are addressed to this boot. Nil if it is being stored already.
     mutating func beginStoring(_ replica: ReplicaIdentity) -> PeerMemory? {
         guard let index = index(of: replica.node), all[index].pendingBoot != replica.boot else { return nil }
         all[index].pendingBoot = replica.boot
         return PeerMemory(replica: replica, promised: all[index].incarnation == replica.incarnation ? all[index].promised : .zero)
     }
 
-    /// Returns false if the peer has restarted or was replaced since the write was issued.
+    /// Switches to the peer's newly durable boot. Returns false if the peer has restarted or was replaced since the write was issued.
     mutating func finishStoring(_ replica: ReplicaIdentity) -> Bool {
         guard let index = index(of: replica.node), all[index].pendingBoot == replica.boot else { return false }
         all[index].pendingBoot = .unknown
@@ -121,7 +121,7 @@ struct Peers: Hashable, Sendable {
 
     mutating func markAnswered(_ node: NodeID) { if let index = index(of: node), !all[index].hasAnswered { all[index].hasAnswered = true } }
 
-    /// Returns what the ledger has to store with the promise. Nil for a replaced life, for release 0.1.0, and if a higher ballot is known.
+    /// Returns what to store with the promise. Nil for a replaced incarnation, for release 0.1.0, and if a higher ballot is known.
     mutating func note(promised ballot: Ballot, of memberID: MemberID) -> PeerMemory? {
         guard let index = index(of: memberID), ballot > all[index].promised else { return nil }
         all[index].promised = ballot

@@ -5,7 +5,8 @@ import DecreeInvariants
 struct Recovery {
     /// From the first open slot on, without a gap. Never empty.
     private(set) var entries: [SlottedEntry] = []
-    /// Nil if the reported values fill the window of α slots. Then this ballot recovers that window, and a later one the rest.
+    /// The slot of the leader's own entry. Nil if the reported values fill the window of α slots. Then this ballot recovers that window,
+    /// and a later ballot the rest.
     private(set) var ownEntry: Slot?
     /// The stamp of the last entry.
     private(set) var stamp: Stamp
@@ -53,9 +54,9 @@ struct Recovery {
         return highest
     }
 
-    /// True for a command that release 0.2.0 proposed although none of its messages could carry it. Only its proposer has accepted it, so
-    /// it was not chosen unless one vote is a quorum. The size is a fact about that release and not a setting. A later
-    /// one proposes such a command only after the entry that has raised the level.
+    /// True for a command that release 0.2.0 proposed although it was too large for that release's messages. Only its proposer accepted it,
+    /// so it was not chosen unless one vote is a quorum. The size limit is a fact about that release, not a setting. Later releases propose
+    /// such a command only after the entry that raised the feature level.
     private static func wasNeverSent(_ row: SlottedEntry, _ chosen: ChosenPrefix) -> Bool {
         guard case .command(let command) = row.entry.content, command.count > 16 << 20 else { return false }
         return chosen.governing(row.slot).quorum > 1

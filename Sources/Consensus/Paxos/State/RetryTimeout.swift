@@ -5,7 +5,7 @@ struct RetryTimeout: Hashable, Sendable {
     private let most: TimeSpan
     private(set) var span: TimeSpan
     private var isRepeated = false
-    /// What the last measured answer suggests, without later backoff. Nil before the first one.
+    /// The timeout derived from the last measured answer, without later back-off. Nil before the first answer.
     private(set) var measured: TimeSpan?
 
     init(least: TimeSpan, most: TimeSpan) {

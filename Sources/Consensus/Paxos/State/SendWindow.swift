@@ -36,13 +36,13 @@ struct SendWindow: Hashable, Sendable {
         timeout = RetryTimeout(least: .zero, most: settings.transferTimeout)
     }
 
-    /// Readies the window for the next sending. `start` is the first slot that the leader can send from memory.
+    /// Prepares the window for sending. `start` is the first slot that the leader can send from memory.
     mutating func resume(from start: Slot, at now: Instant) {
         next = max(next, start)
         if next == acknowledged.next { oldestAt = now }
     }
 
-    /// Nil if everything up to `last` is sent, or the window is full.
+    /// The next slot to send. Nil if everything up to `last` is sent, or the window is full.
     func nextSlot(through last: Slot, alpha: Int) -> Slot? {
         next <= last && flightBytes < flightBytesMax && acknowledged.distance(to: next) <= alpha ? next : nil
     }
@@ -81,7 +81,7 @@ struct SendWindow: Hashable, Sendable {
     mutating func noteClosedStream() { streamed.noteClosedStream() }
 
     /// The chosen index that a heartbeat announces to this follower. A follower fetches announced slots that it lacks. So the index stops
-    /// before messages that are still on the stream, as long as they bring everything that is chosen and the leader could resend them.
+    /// before messages that are still on the stream, provided that everything chosen has been sent and the leader could resend it.
     func announcement(of chosenUpTo: Slot, in log: Log) -> Slot {
         guard let first = streamed.firstSlot, chosenUpTo < next, log.start <= acknowledged.next else { return chosenUpTo }
         return min(chosenUpTo, max(acknowledged, first.previous))
@@ -98,7 +98,8 @@ struct SendWindow: Hashable, Sendable {
         timeout.expired(settings.heartbeatInterval)
     }
 
-    /// Goes back to the last acknowledged slot, with room for one message. The link may just be slow, and the other messages still in flight.
+    /// Goes back to the last acknowledged slot, and shrinks the window to one message: the link may just be slow, and the other messages
+    /// still in flight.
     mutating func rewind(_ settings: Settings) {
         next = acknowledged.next
         timed = nil
@@ -108,8 +109,8 @@ struct SendWindow: Hashable, Sendable {
         timeout.expired(settings.heartbeatInterval)
     }
 
-    /// A message seems lost if the follower has answered two heartbeats that left after the last `accept`, and has acknowledged nothing
-    /// new within the timeout.
+    /// Returns true if a message seems lost: the follower has answered two heartbeats that were sent after the last `accept`, and has
+    /// acknowledged nothing new within the timeout.
     mutating func detectLoss(heartbeatSentAt: Instant, at now: Instant) -> Bool {
         let isOutstanding = acknowledged.next < next && heartbeatSentAt > sentAt
         let isRepeated = isOutstanding && seenAcknowledged == acknowledged
@@ -122,7 +123,7 @@ struct SendWindow: Hashable, Sendable {
     mutating func fillsGap(entryBytes: Int, _ settings: Settings, at now: Instant) -> Bool {
         // With nothing in flight, the window itself sends the entry next.
         guard acknowledged.next < next else { return false }
-        // A large entry travels by stream. There it may be overtaken but not lost, so it gets the time that this link needs.
+        // A large entry travels by stream, where it may be overtaken but not lost. So wait as long as this link needs.
         let isDatagram = entryBytes <= settings.promptBytesMax
         let wait = max(isDatagram ? .zero : timeout.measured ?? .zero, settings.peerTimeout)
         if let filledGap, filledGap.slot >= acknowledged {

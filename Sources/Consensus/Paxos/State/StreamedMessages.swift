@@ -10,11 +10,11 @@ struct StreamedMessages: Hashable, Sendable {
         case wait
         /// Send the entries up to this slot again. They are a probe, or those that went by datagram before the oldest streamed message.
         case resend(through: Slot)
-        /// Assume that the follower gets nothing of what is in flight.
+        /// Assume that everything in flight is lost.
         case assumeLoss
     }
 
-    /// A probe is at most this fraction of its message.
+    /// A probe may have at most 1/`probeFraction` of its message's bytes.
     private static let probeFraction = 4
 
     /// The slots of each message, ascending.
@@ -48,7 +48,7 @@ struct StreamedMessages: Hashable, Sendable {
         guard !isBroken, let oldest = messages.first, log[missing] != nil else { return .assumeLoss }
         guard oldest.contains(missing) else { return .resend(through: oldest.lowerBound.previous) }
         let entries: [Entry] = log.entries(from: missing, through: oldest.upperBound, byteLimit: settings.messageBytesMax)
-        // A probe that went by datagram could overtake its message, so it takes entries until it is too long for one.
+        // A probe sent by datagram could overtake its message, so add entries until the probe is too long for a datagram.
         var probeCount: Int = 0
         var probeBytes: Int = 0
         for entry in entries where probeBytes < settings.streamBytesMin {

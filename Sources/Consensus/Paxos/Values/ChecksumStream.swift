@@ -1,7 +1,8 @@
 import DecreeHashing
 import DecreeInvariants
 
-/// The `Checksum` of bytes that come in pieces. It equals that of all bytes at once if the length of every piece but the last is a multiple of eight.
+/// Computes a `Checksum` over bytes that arrive in chunks. The result equals the checksum of the whole input, provided that the length of
+/// every chunk but the last is a multiple of eight.
 package struct ChecksumStream: Hashable, Sendable {
     private var state: UInt64
     private var byteCount: UInt64 = 0

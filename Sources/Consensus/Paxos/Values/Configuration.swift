@@ -3,7 +3,7 @@ import DecreeInvariants
 /// The members of a group, and which of them vote. A configuration is itself an entry of the log. The one chosen at slot *c* governs the
 /// slots from *c + α* on, until the next one does (Lamport, Paxos Made Simple §3; Reconfiguring a State Machine §2.3).
 package struct Configuration: Hashable, Sendable {
-    /// 1 at genesis, and one more with each change.
+    /// 1 for the group's first configuration, and one more with each change.
     package let number: UInt64
     /// Ascending by node, each node once.
     package let members: [Member]
@@ -12,7 +12,7 @@ package struct Configuration: Hashable, Sendable {
         package let node: NodeID
         /// The only incarnation of that node that may vote.
         package let incarnation: Incarnation
-        /// A learner receives everything, and votes for nothing.
+        /// False for a learner, which receives the log but does not vote.
         package let isVoter: Bool
 
         package init(node: NodeID, incarnation: Incarnation, isVoter: Bool = true) {
@@ -38,18 +38,18 @@ package struct Configuration: Hashable, Sendable {
 
     package var voterCount: Int { members.reduce(0) { $1.isVoter ? $0 + 1 : $0 } }
 
-    /// Any two quorums of one configuration share a voter.
+    /// The size of a majority of the voters. Any two quorums of one configuration share a voter.
     package var quorum: Int { voterCount / 2 + 1 }
 
     package func member(_ node: NodeID) -> Member? { members.first { $0.node == node } }
 
-    /// Another life of a member's node has no vote. It has neither promised nor accepted what the member has.
+    /// Whether this member votes. Another incarnation on the same node does not: it lacks the member's promises and acceptances.
     package func isVoter(_ memberID: MemberID) -> Bool { members.contains { $0.memberID == memberID && $0.isVoter } }
 
     package func names(_ memberID: MemberID) -> Bool { members.contains { $0.memberID == memberID } }
 }
 
-/// A node with its incarnation. Votes belong to a life, whichever of its processes sends them.
+/// A member's identity: its node and its incarnation. Votes belong to this identity, so they survive restarts of the process.
 package struct MemberID: Hashable, Sendable {
     package let node: NodeID
     package let incarnation: Incarnation
@@ -60,7 +60,7 @@ package struct MemberID: Hashable, Sendable {
     }
 }
 
-/// A configuration and the slot at which it was chosen (0 for genesis).
+/// A configuration and the slot at which it was chosen (0 for the group's first configuration).
 package struct ChosenConfiguration: Hashable, Sendable {
     package let slot: Slot
     package let configuration: Configuration

@@ -34,7 +34,7 @@ extension Entry.Content {
         }
     }
 
-    /// Nil if the bytes are malformed, or of a kind that this version does not know.
+    /// Decodes an entry's content. Returns nil if the bytes are malformed, or of a kind that this version does not know.
     package init?(kind: UInt8, payload: [UInt8]) {
         switch kind {
         case 0:
@@ -66,7 +66,7 @@ extension Entry {
 }
 
 extension ReplicatedSettings {
-    /// Nil also for a level that this program does not support.
+    /// Decodes the payload. Returns nil if it is malformed, or has a feature level that this release does not support.
     fileprivate init?(payload: [UInt8]) {
         guard payload.count == 6 else { return nil }
         let level = FeatureLevel(rawValue: integer(payload, at: 0))

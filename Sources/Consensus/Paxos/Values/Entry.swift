@@ -12,7 +12,7 @@ package struct Entry: Hashable, Sendable {
         case noOperation
         /// Bytes that the core does not interpret.
         case command([UInt8])
-        /// Governs the slots from α after this one on.
+        /// A change of members. It takes effect α slots after this one.
         indirect case configuration(Configuration)
         /// In force from this slot on.
         indirect case settings(ReplicatedSettings)
@@ -24,7 +24,7 @@ package struct Entry: Hashable, Sendable {
         self.content = content
     }
 
-    /// How many bytes an entry counts for in limits on memory, messages and flow.
+    /// The size that the entry counts as in limits on memory, message size and flow control.
     package var byteCount: Int {
         switch content {
         case .noOperation: 32

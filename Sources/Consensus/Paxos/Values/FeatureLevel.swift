@@ -1,11 +1,11 @@
-/// What all replicas of a group can do. The group uses entries, commands and snapshot contents that an older release can't apply only from
-/// their level on. The leader raises the level through the log (docs/internals/feature-levels.md).
+/// The set of features that all replicas of a group support. Entries, commands and snapshot contents that an older release can't apply are
+/// used only once the group has reached their level. The leader raises the level through the log (docs/internals/feature-levels.md).
 package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt16
 
     package init(rawValue: UInt16) { self.rawValue = rawValue }
 
-    /// What release 0.1.0 does. A group whose log names no level has this one.
+    /// The features of release 0.1.0. This is the level of a group whose log has not set one.
     package static let v1 = FeatureLevel(rawValue: 1)
     /// The group keeps its settings in its log.
     package static let v2 = FeatureLevel(rawValue: 2)
@@ -25,7 +25,7 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     /// The highest level that this program supports.
     package static let newest: FeatureLevel = v8
 
-    /// The oldest release that supports this level. For a level above `newest`, this program can't know it.
+    /// The oldest release that supports this level. The result is not reliable for a level above `newest`.
     package var release: String {
         switch self {
         case ...FeatureLevel.v1: "0.1.0"
@@ -47,7 +47,7 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
 /// Settings that the replicas of a group must have in common, besides the members. An entry of the log changes them for all slots after it.
 package struct ReplicatedSettings: Hashable, Sendable {
     package let level: FeatureLevel
-    /// α (see `Settings.alpha`). It is in the log, so that no release can change it for a group that exists.
+    /// α (see `Settings.alpha`). It is stored in the log, so that a new release can't change it for an existing group.
     package let alpha: Int
 
     package init(level: FeatureLevel, alpha: Int) {

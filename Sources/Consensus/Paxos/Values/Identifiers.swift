@@ -13,7 +13,7 @@ package struct NodeID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
     package var description: String { "n\(rawValue)" }
 }
 
-/// A shard, by a 32-bit hash of its name. So the order of shards in the cluster file means nothing.
+/// A shard, identified by a 32-bit hash of its name. So the order of shards in the cluster file does not matter.
 package struct ShardID: RawRepresentable, Hashable, Comparable, Sendable {
     package let rawValue: UInt32
 
@@ -66,8 +66,8 @@ package struct Ballot: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var description: String { "\(round).\(node.rawValue)" }
 }
 
-/// Identifies one life of a replica's directory. It is drawn at random when the directory is made, and is never 0. A replica that
-/// has lost its ledger comes back with another incarnation, and is not a member of its group.
+/// Identifies a replica's directory. It is chosen at random when the directory is created, and is never 0. A replica that has lost its
+/// ledger comes back with another incarnation, and is not a member of its group.
 package struct Incarnation: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt64
 
@@ -84,8 +84,8 @@ package struct Incarnation: RawRepresentable, Hashable, Comparable, Sendable, Cu
     }
 }
 
-/// One start of an incarnation. The upper half counts the starts, from 1. The lower half is drawn at random, because a directory that was
-/// restored from an older copy counts to the same numbers again. Release 0.1.0 draws nothing, and its boots are the count alone.
+/// Identifies one start of an incarnation. The upper 32 bits count the starts, from 1. The lower 32 bits are random, because a directory
+/// that was restored from an older copy repeats the same counts. Boots of release 0.1.0 have no random part, and are the count alone.
 package struct Boot: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt64
 
@@ -101,7 +101,7 @@ package struct Boot: RawRepresentable, Hashable, Comparable, Sendable, CustomStr
 
     package var hasNumber: Bool { rawValue >> 32 != 0 }
     package var count: UInt64 { hasNumber ? rawValue >> 32 : rawValue }
-    /// 0 if none was drawn.
+    /// The random half, or 0 if this boot has none.
     package var number: UInt32 { hasNumber ? UInt32(truncatingIfNeeded: rawValue) : 0 }
 
     package static func < (left: Boot, right: Boot) -> Bool { left.rawValue < right.rawValue }
@@ -109,7 +109,7 @@ package struct Boot: RawRepresentable, Hashable, Comparable, Sendable, CustomStr
     package var description: String { "\(count)" }
 }
 
-/// A moment on one machine's `CLOCK_BOOTTIME`, in nanoseconds. It is comparable only with moments of the same boot of the same node.
+/// A reading of one machine's `CLOCK_BOOTTIME`, in nanoseconds. It is comparable only with readings from the same boot of the same node.
 package struct Instant: Hashable, Comparable, Sendable {
     package let nanoseconds: Int64
 
@@ -153,5 +153,5 @@ package struct Stamp: RawRepresentable, Hashable, Comparable, Sendable {
     package static func < (left: Stamp, right: Stamp) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// Sixteen digits, the format of incarnations.
+/// Formats a number as 16 hexadecimal digits, like an incarnation.
 package func hexadecimal(_ number: UInt64) -> String { Incarnation(rawValue: number).description }

@@ -1,5 +1,5 @@
-/// A witness votes and keeps the log, and has no rows. Its incarnation says so. Ledgers, tables, configurations and messages all name the
-/// incarnation, so they can't disagree on which members are witnesses (ADR 17).
+/// A witness votes and keeps the log, but has no table. The role is encoded in its incarnation. Ledgers, tables, configurations and
+/// messages all contain the incarnation, so they can't disagree on which members are witnesses (ADR 17).
 extension Incarnation {
     /// The upper half of a witness's incarnation: "witn". Part of the disk and wire formats.
     private static let witnessMark: UInt64 = 0x7769_746E

@@ -6,8 +6,8 @@ package struct LogStart: Hashable, Sendable {
     package private(set) var settings: [ChosenSettings] = []
 }
 
-/// The byte form: slot u64; then for each configuration and each settings: slot u64, length of the payload u16, and kind u8 and payload as
-/// in an entry.
+/// The encoding: slot u64; then for each configuration and each settings entry: slot u64, payload length u16, and kind u8 and payload as in
+/// an entry.
 extension LogStart {
     private static let headerSize = 11
 
@@ -25,7 +25,7 @@ extension LogStart {
         return bytes
     }
 
-    /// Nil if the bytes are malformed.
+    /// Decodes a `LogStart`. Returns nil if the bytes are malformed.
     package init?(bytes: [UInt8]) {
         guard bytes.count >= 8 else { return nil }
         slot = Slot(integer(bytes, at: 0) as UInt64)
