@@ -2,9 +2,9 @@
 package struct EncryptionSettings: Hashable, Sendable {
     /// The folder with the certificates, as the cluster file names it.
     package let folder: String
-    /// Others may also connect without encryption. So a running cluster can migrate to TLS node by node.
+    /// Whether unencrypted connections are accepted too. This lets a running cluster migrate to TLS node by node.
     package let acceptsPlain: Bool
-    /// Clients have to show a certificate of the cluster's authority.
+    /// Whether clients have to present a certificate from the cluster's certificate authority.
     package let clientsNeedCertificates: Bool
 
     package init(folder: String, acceptsPlain: Bool, clientsNeedCertificates: Bool) {
@@ -16,8 +16,8 @@ package struct EncryptionSettings: Hashable, Sendable {
 
 /// Where the users are defined, in the form of Redis's ACL files.
 package enum UsersSource: Hashable, Sendable {
-    /// In the cluster file, whose line `firstLine` has the text's first.
+    /// Inline in the cluster file, starting at line `firstLine`.
     case text(String, firstLine: Int)
-    /// In a file of their own, as the cluster file names it.
+    /// In a separate file, whose path is given in the cluster file.
     case file(String)
 }

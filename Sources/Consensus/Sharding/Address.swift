@@ -23,7 +23,7 @@ extension Address {
         }
     }
 
-    /// `host:port` or `[host]:port`.
+    /// Parses `host:port` or `[host]:port`.
     package init(text: String) throws(Problem) {
         guard let colon = text.lastIndex(of: ":") else { throw .noAddress(text) }
         var host = text[..<colon]

@@ -1,10 +1,11 @@
 extension ClusterDescription {
-    /// A running node reloads nodes, shards, addresses, families, `reads`, `replace` and users. All other settings need a restart.
+    /// Whether switching to `next` needs a restart. A running node reloads nodes, shards, addresses, families, `reads`, `replace` and
+    /// users, but no other setting.
     package func needsRestart(for next: ClusterDescription) -> Bool {
         settings.reloading(next.settings) != next.settings || encryption != next.encryption
     }
 
-    /// This description, with what a node that runs with `running` keeps until it restarts.
+    /// This description, but with the access settings of `running`, and with its other settings that change only on a restart.
     package func withSettings(of running: ClusterDescription) -> ClusterDescription {
         let kept: ClusterSettings = running.settings.reloading(settings)
         return ClusterDescription(name: name, nodes: nodes, shards: shards + removedShards, settings: kept).withAccess(of: running)
@@ -15,14 +16,14 @@ extension ClusterDescription {
             name: name, nodes: nodes, shards: shards + removedShards, settings: settings, encryption: other.encryption, users: other.users)
     }
 
-    /// Whether another cluster file lets the same users and nodes in.
+    /// Whether `other` has the same encryption settings and users.
     package func hasAccess(of other: ClusterDescription) -> Bool { encryption == other.encryption && plainUsers == other.plainUsers }
 
     /// The users without their line number, for comparison.
     private var plainUsers: UsersSource? { if case .text(let text, _) = users { .text(text, firstLine: 0) } else { users } }
 
-    /// Why the nodes of this cluster can't switch to another cluster file. Nil if they can. While some have the old file and some the new one, they
-    /// work together.
+    /// Why the nodes of this cluster can't switch to the cluster file `next`. Nil if they can, in which case nodes with the old file and
+    /// nodes with the new one work together.
     package func blocker(to next: ClusterDescription) -> String? {
         guard next.name == name else { return "it describes the cluster \(next.name), and this one is \(name)" }
         for node in nodes {
@@ -43,7 +44,7 @@ extension ClusterDescription {
         let former = originals.map { "\($0.name) \($0.text)" }
         let ranges = nextOriginals.map { "\($0.name) \($0.text)" }
         guard former != ranges else { return blocker(toSplitsOf: next) }
-        // Nodes compare the ranges as they are written, and the parts of a split range add up to its shortest form.
+        // Nodes compare ranges by their text, and the parts of a split range are joined into the range's shortest spelling.
         for (old, new) in zip(originals, nextOriginals) where old.name == new.name && old.text != new.text {
             guard let one = try? KeyRange(text: old.text), let other = try? KeyRange(text: new.text), one.lower == other.lower,
                 one.upper == other.upper
@@ -60,7 +61,8 @@ extension ClusterDescription {
             "it gives keys to other shards than before (\(changed)): a new shard says with from: where its keys come from, unless no shard has them, and a merged one with into: where they go"
     }
 
-    /// A router asks a shard's source for the keys first. A source that never had them would answer from nothing.
+    /// Why the splits in `next` are not allowed, or nil. A router asks a shard's source for the keys first, and a source that never had
+    /// them would answer without the data.
     private func blocker(toSplitsOf next: ClusterDescription) -> String? {
         guard [self, next].allSatisfy({ $0.removedShards.isEmpty && $0.owners.count == $0.shards.count }) else {
             return MergeRules(self).blocker(to: MergeRules(next))

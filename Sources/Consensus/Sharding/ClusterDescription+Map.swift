@@ -1,15 +1,15 @@
 package import DecreePaxos
 
-/// The group that keeps the cluster's description (docs/adr/0018-the-map-is-the-cluster-file-as-rows.md).
+/// The map: the Paxos group that stores the cluster's description (docs/adr/0018-the-map-is-the-cluster-file-as-rows.md).
 extension ClusterDescription {
-    /// No shard's name has a dot, so a shard may be called `cluster`.
+    /// The dot prevents a clash with shard names, which can't contain one. So a shard may be called `cluster`.
     package static let mapName = "cluster.map"
     package static let mapID = ShardID(name: mapName)
 
     package var map: ShardDescription { Self.map(among: nodes) }
 
-    /// The map's group on at most five of these nodes. Four replicas, or five with three in one datacenter, would not outlast the loss of
-    /// a datacenter where three do.
+    /// Places the map's group on five of these nodes, or on up to three. Four replicas, or five with three in one datacenter, would not
+    /// survive the loss of a datacenter in cases where three do.
     package static func map(among nodes: [NodeDescription]) -> ShardDescription {
         func chosen(_ count: Int) -> [NodeID] {
             var placement = ReplicaPlacement(nodes)

@@ -3,7 +3,7 @@ import DecreeInvariants
 extension ClusterDescription {
     /// Removed nodes do not count.
     package static let nodesMax = 100
-    /// The highest number of a node. A removed node keeps its number, and some arrays are indexed by it.
+    /// The highest node number. A removed node keeps its number, and some arrays are indexed by it.
     package static let nodeNumberMax = 10_000
     /// The most replicas that a shard may have.
     package static let replicasMax = 15
@@ -100,7 +100,7 @@ extension ClusterDescription {
         throw ClusterProblem(field: field + ".leader", text: "a witness has no keys, and never leads: name another node")
     }
 
-    /// A scan goes through the shards in the order of their keys. It still finds keys that move to a later shard meanwhile.
+    /// Checks that a shard's source precedes it. A scan visits the shards in key order, so it still finds keys that move to a later shard.
     private func validateSource(of shard: ShardDescription, _ field: String) throws(ClusterProblem) {
         guard let id = shard.source else { return }
         guard !shard.isAdded else { throw ClusterProblem(field: "added", text: "\(shard.name) has from:, so it can't stand here") }

@@ -1,13 +1,14 @@
 package import DecreePaxos
 
-/// What the cluster file says: nodes, shards and settings. It holds only the first members and the addresses. The log says who votes later.
+/// The contents of the cluster file: nodes, shards and settings. It gives only addresses and a group's first members. After that, the log
+/// decides who votes.
 package struct ClusterDescription: Hashable, Sendable {
     package let name: String
-    /// In the file's order. A node's id is its position, from 1. The positions of removed nodes stay free.
+    /// In the file's order. A node's id is its position, from 1. The positions of removed nodes are not reused.
     package let nodes: [NodeDescription]
     /// Ascending by range, whatever their order in the file. A merged shard comes before the one that gets its keys.
     package let shards: [ShardDescription]
-    /// Those that have no group any more.
+    /// The shards that no longer have a group.
     package let removedShards: [ShardDescription]
     package let history: ShardHistory
     package let keyOwners: KeyOwners
@@ -35,7 +36,7 @@ package struct ClusterDescription: Hashable, Sendable {
         self.settings = settings
     }
 
-    /// The shards that have keys once `decree apply` is through. Ascending.
+    /// The shards that own keys once `decree apply` has finished. Ascending.
     package var owners: [ShardDescription] { keyOwners.ordinals.map { shards[$0] } }
 
     /// The length of an array that is indexed by node id.
@@ -47,7 +48,7 @@ package struct ClusterDescription: Hashable, Sendable {
     /// The nodes on which the cluster file places replicas of a shard, ascending.
     package func nodes(of shard: ShardDescription) -> [NodeID] { shard.nodes ?? nodes.map(\.id) }
 
-    /// Who answers a group's linearizable reads. Nodes poll the map in their own tables, so read leases would gain it nothing.
+    /// Who answers a group's linearizable reads. The map does not use read leases, since nodes poll it in their own tables anyway.
     package func reads(of shard: ShardDescription) -> ReadMode {
         shard.id == Self.mapID && settings.reads == .everywhere ? .lease : shard.reads ?? settings.reads
     }
@@ -61,13 +62,13 @@ package struct NodeDescription: Hashable, Sendable {
     package let peer: Address
     /// For RESP clients.
     package let client: Address
-    /// Where the node is only a Sentinel.
+    /// The address on which the node answers only as a Redis Sentinel.
     package let sentinel: Address?
     package let socket: UnixSocket?
     package let http: Address?
-    /// The host to listen on, where it differs from the one by which others know the node.
+    /// The host to listen on, if it differs from the one that others connect to.
     package let listen: String?
-    /// No automatic placement gives the node a replica of a shard.
+    /// Whether automatic placement of shard replicas skips this node.
     package let isDrained: Bool
 
     package init(
@@ -86,7 +87,7 @@ package struct NodeDescription: Hashable, Sendable {
         self.isDrained = isDrained
     }
 
-    /// Where the node itself listens, when others know it by `address`.
+    /// The local address to listen on for the advertised `address`.
     package func listening(for address: Address) -> Address { Address(host: listen ?? address.host, port: address.port) }
 }
 
@@ -98,17 +99,17 @@ package struct ShardDescription: Hashable, Sendable {
     package let preferredLeader: NodeID?
     /// Where the cluster file places its replicas, ascending. Nil means on every node.
     package let nodes: [NodeID]?
-    /// Those of its nodes that are to vote and keep the log, without rows. Ascending. An existing replica keeps its role.
+    /// The nodes that should be witnesses, which vote and keep the log but have no table. Ascending. An existing replica keeps its role.
     package let witnesses: [NodeID]
     /// The shard that has these keys until `decree apply` has moved them. Nil if the keys have always belonged here.
     package let source: ShardID?
     /// The shard into which this one is merged. `keys` are then those that it gives away.
     package let target: ShardID?
-    /// Its merge is over, or its split has been called off.
+    /// Whether the shard's merge has finished, or its split was cancelled.
     package let isRemoved: Bool
-    /// It has got keys that no shard had, while the cluster ran.
+    /// Whether the shard was added to a running cluster, for keys that no shard owned.
     package let isAdded: Bool
-    /// Nil means the cluster's setting.
+    /// Overrides the cluster's `reads` setting, unless nil.
     package let reads: ReadMode?
 
     package init(
@@ -128,7 +129,7 @@ package struct ShardDescription: Hashable, Sendable {
         self.nodes = nodes
     }
 
-    /// It was to be split off its source, and has never had keys.
+    /// Whether this shard's split from its source was cancelled, so that it never had keys.
     package var isCalledOff: Bool { isRemoved && target == nil }
 
     func with(keys: KeyRange) -> ShardDescription {

@@ -1,4 +1,4 @@
-/// Why a cluster can't be as described. Nothing has been changed yet, so correct the named field and start again.
+/// An error in a cluster's description. Nothing has been changed yet, so the user can correct the field and start again.
 package struct ClusterProblem: Error, Hashable, Sendable, CustomStringConvertible {
     /// The path in the cluster file, such as `shards.shard1.keys`.
     package let field: String

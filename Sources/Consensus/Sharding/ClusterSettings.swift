@@ -6,9 +6,9 @@ package enum ClusterMode: String, Hashable, Sendable, CaseIterable { case standa
 /// The optional settings of the cluster file, with their defaults.
 package struct ClusterSettings: Hashable, Sendable {
     package enum Transport: String, Hashable, Sendable, CaseIterable { case udp, tcp }
-    /// What the HTTP port asks of its clients. `users` includes TLS.
+    /// What the HTTP port requires of its clients. `users` implies TLS.
     package enum Monitoring: String, Hashable, Sendable, CaseIterable { case open, tls, users }
-    /// Who replaces a member that has come back empty.
+    /// Whether a member that has come back without its data is replaced by an operator or automatically.
     package enum Replacement: String, Hashable, Sendable, CaseIterable { case manual, automatic }
 
     package var reads: ReadMode = .lease
@@ -22,29 +22,29 @@ package struct ClusterSettings: Hashable, Sendable {
     private var configuredTimeout: TimeSpan?
     /// How old a `READONLY` answer may be.
     package var stalenessMax = TimeSpan.milliseconds(5000)
-    /// After how many seconds an idle client is closed, as by Redis's `timeout`. 0 means never.
+    /// After how many seconds an idle client is disconnected, like Redis's `timeout`. 0 means never.
     package var idleTimeoutSeconds = 0
 
-    /// Which changes of keys are published, in the letters of Redis's `notify-keyspace-events`.
+    /// Which key changes are published, in the flag letters of Redis's `notify-keyspace-events`.
     package var keyspaceEvents = ""
     package var families = KeyFamilies()
 
-    /// How many chosen slots stay in each replica's log for replicas that fall behind. More stay while a follower that was connected
-    /// lately, or a snapshot's receiver, needs them.
+    /// How many chosen slots each replica's log retains for replicas that fall behind. More are retained while a recently connected
+    /// follower, or the receiver of a snapshot, needs them.
     package var logSlots = 65_536
-    /// The size of each replica's log beyond which it keeps no row that its own table does not need.
+    /// The size limit of each replica's log. Above it, the log keeps only the rows that the replica's own table needs.
     package var logBytesMax = 256 << 20
     /// How many snapshots each replica keeps. The newest ones stay.
     package var snapshotsMax = 2
-    /// Kept free on the disk of each node: with less, writes that need space are refused.
+    /// The disk space that each node keeps free. Below it, writes that need space are refused.
     package var diskReserveBytes = 64 << 20
     /// The memory that the caches of all tables of a node share. Nil lets each node choose by its memory limit.
     package var cacheBytes: Int?
 
     package init() {}
 
-    /// How long a client waits for an outcome before it gets an error. By default that error comes before redis-py and go-redis send the
-    /// command again by themselves, which they do after 5 s.
+    /// How long a client waits for an outcome before it gets an error. The default is below the 5 s after which redis-py and go-redis retry
+    /// a command by themselves.
     package var requestTimeout: TimeSpan {
         get { configuredTimeout ?? .milliseconds(4000) }
         set { configuredTimeout = newValue }
@@ -53,7 +53,7 @@ package struct ClusterSettings: Hashable, Sendable {
     /// The time from which scripts and transactions derive their limits. A script may run for half of it, which is within `requestTimeout`.
     package var procedureTimeout: TimeSpan { configuredTimeout ?? .milliseconds(5000) }
 
-    /// Takes from `next` the settings that change without a restart.
+    /// Returns these settings, with the values from `next` for those that can change without a restart.
     func reloading(_ next: ClusterSettings) -> ClusterSettings {
         var settings: ClusterSettings = self
         settings.families = next.families

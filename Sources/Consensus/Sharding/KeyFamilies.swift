@@ -1,17 +1,17 @@
-/// Keys that are the same up to and including their first delimiter are a family. No split divides a family.
+/// Groups keys into families: keys with the same prefix, up to and including the first delimiter. A split never divides a family.
 package struct KeyFamilies: Hashable, Sendable {
     /// Empty if each key is its own family.
     private let delimiter: [UInt8]
 
     package init(delimiter: String = "") { self.delimiter = Array(delimiter.utf8) }
 
-    /// The first key that the family of `key` can have. A key without the delimiter is its own family.
+    /// The smallest possible key in the family of `key`. A key without the delimiter is its own family.
     package func start(of key: [UInt8]) -> [UInt8] {
         guard !delimiter.isEmpty, let place = key.indices.first(where: { key[$0...].starts(with: delimiter) }) else { return key }
         return Array(key[..<(place + delimiter.count)])
     }
 
-    /// The shortest border between two families that has about as many bytes before it as from it on. Nil with fewer than two families.
+    /// The shortest split key that lies between two families and divides the bytes roughly in half. Nil with fewer than two families.
     package func middle(of keys: [(key: [UInt8], byteCount: Double)]) -> [UInt8]? {
         let sizes = Dictionary(keys.map { (start(of: $0.key), $0.byteCount) }, uniquingKeysWith: +)
         let families = sizes.sorted { $0.key.lexicographicallyPrecedes($1.key) }

@@ -1,4 +1,4 @@
-/// Finds the shard that owns a key. A router asks for each command, and so keeps this apart from the large `ClusterDescription`.
+/// Finds the shard that owns a key. A router needs this for every command, so it is separate from the large `ClusterDescription`.
 package struct KeyOwners: Hashable, Sendable {
     private struct Owner: Hashable {
         let ordinal: Int
@@ -14,7 +14,8 @@ package struct KeyOwners: Hashable, Sendable {
 
     var ordinals: [Int] { owners.map(\.ordinal) }
 
-    /// Nil if no shard owns the key. Ranges are ascending and disjoint, so only the first range that does not end before the key can hold it.
+    /// The index of the shard that owns the key, or nil. Ranges are ascending and disjoint, so only the first range that does not end
+    /// before the key can hold it.
     package func ordinal(of key: [UInt8]) -> Int? {
         var low: Int = 0
         var high: Int = owners.count

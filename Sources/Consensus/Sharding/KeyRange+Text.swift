@@ -46,12 +46,12 @@ extension KeyRange {
         self.init(lower: lower, upper: to.isEmpty ? nil : upper, text: text)
     }
 
-    /// A range as a cluster file has it: a prefix where that says the same.
+    /// Formats a range for the cluster file, as a prefix if possible.
     package static func text(from lower: [UInt8], to upper: [UInt8]?) -> String {
         upper == successor(ofPrefix: lower) ? escaped(lower) + "*" : escaped(lower) + ".." + escaped(upper ?? [])
     }
 
-    /// The two ranges that a split at `key` makes of this one, as a cluster file has them between single quotes.
+    /// The two ranges that result from a split at `key`, formatted to stand between single quotes in a cluster file.
     package func halves(at key: [UInt8]) -> (lower: String, upper: String) {
         func plain(_ bytes: [UInt8]) -> String {
             bytes.map { byte in

@@ -2,7 +2,7 @@
 package struct KeyRange: Hashable, Sendable {
     package let lower: [UInt8]
     package let upper: [UInt8]?
-    /// The range as the cluster file has it: `a*`, `from..to` or `*`.
+    /// The range as written in the cluster file: `a*`, `from..to` or `*`.
     package let text: String
 
     package init(lower: [UInt8], upper: [UInt8]?, text: String) {

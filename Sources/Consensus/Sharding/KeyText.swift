@@ -1,8 +1,8 @@
-/// A key as an error message shows it: on one line, and of limited length.
+/// Formats keys for error messages, on one line and with a limited length.
 package enum KeyText {
     private static let bytesShownMax = 64
 
-    /// Reads what stands between the quotes of `quoted`, or of a word for `redis-cli`. Nil if a backslash begins no escape.
+    /// Parses the text between the quotes of `quoted`, or of a `redis-cli` argument. Returns nil if it has an invalid escape.
     package static func unescaped(_ text: String) -> [UInt8]? {
         var rest = Array(text.utf8)[...]
         var key: [UInt8] = []
@@ -27,7 +27,7 @@ package enum KeyText {
         return key
     }
 
-    /// In single quotes. Bytes that are not printable ASCII are shown as `\xNN`, and long keys are cut.
+    /// The key in single quotes. Bytes that are not printable ASCII are shown as `\xNN`, and long keys are truncated.
     package static func quoted(_ key: [UInt8]) -> String {
         var text = "'"
         for byte in key.prefix(bytesShownMax) {

@@ -1,6 +1,6 @@
 import DecreePaxos
 
-/// What a cluster file has to say about merged and removed shards, and how it may change.
+/// Validates the merged and removed shards of a cluster file, and changes to them.
 struct MergeRules {
     private let cluster: ClusterDescription
     private let history: ShardHistory
@@ -11,14 +11,14 @@ struct MergeRules {
         lines = Dictionary((cluster.shards + cluster.removedShards).map { ($0.id, $0) }) { $1 }
     }
 
-    /// The order of the shards means nothing before this has passed.
+    /// Validates each shard's `into:` and `removed:`. The order of the shards is meaningless until this check has passed.
     func validateLines() throws(ClusterProblem) { for shard in cluster.shards + cluster.removedShards { try validate(shard) } }
 
     func validateRanges() throws(ClusterProblem) {
         guard history.hasMerges else { return }
         let stretches: [ShardHistory.Stretch] = history.stretches
         for shard in history.shards {
-            // A shard's line has the keys that it has in the end, or those that its merge takes.
+            // A shard's line must give the keys that it ends up with, or those that its merge moves.
             let own: [KeyRange] = stretches.filter { stretch in
                 guard let index = stretch.holders.firstIndex(of: shard.id) else { return false }
                 guard let next = stretch.holders.dropFirst(index + 1).first.flatMap({ history[$0] }) else { return true }

@@ -1,4 +1,4 @@
-/// Names in a sentence. A cluster may have a thousand shards.
+/// Formats a list of names for a sentence. Long lists are abbreviated, since a cluster may have a thousand shards.
 package enum NameList {
     private static let shownMax: Int = 4
 

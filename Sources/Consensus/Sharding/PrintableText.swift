@@ -1,18 +1,19 @@
-/// Text for a log or a terminal. Names and messages come from users, and must not begin a line, move the cursor or reorder what is shown.
+/// Escapes text for a log or a terminal. Names and messages come from users, and must not start a new line, move the cursor or reorder what
+/// is shown.
 ///
-/// A backslash stays as it is, so text may be escaped twice.
+/// Backslashes are not escaped, so escaping a text twice is harmless.
 package enum PrintableText {
-    /// One line. A control character is shown as `\xNN`, or as `\uNNNN` if it is not ASCII.
+    /// Escapes text for one line. A control character is shown as `\xNN`, or as `\uNNNN` if it is not ASCII.
     package static func line(_ text: String) -> String {
         replacingControls(in: text) { $0.isASCII ? "\\x" + digits($0, 2) : "\\u" + digits($0, 4) }
     }
 
-    /// The same for several lines: line feeds stay.
+    /// Like `line`, but keeps line feeds.
     package static func lines(_ text: String) -> String {
         replacingControls(in: text) { $0 == "\n" ? "\n" : line(String($0)) }
     }
 
-    /// An encoded JSON document with the same meaning. The encoder has escaped only the characters below the space.
+    /// Escapes an encoded JSON document without changing its meaning. The JSON encoder escapes only the control characters below U+0020.
     package static func json(_ text: String) -> String {
         text.utf8.allSatisfy { $0 < 0x7F } ? text : replacingControls(in: text) { $0 < " " ? String($0) : "\\u" + digits($0, 4) }
     }
@@ -26,7 +27,7 @@ package enum PrintableText {
         return result
     }
 
-    /// C0, DEL and C1; Unicode's separators of lines and paragraphs; its overrides of the writing direction.
+    /// True for C0, DEL and C1, and for Unicode's line separator, paragraph separator and bidirectional overrides.
     private static func isControl(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar.value {
         case 0..<0x20, 0x7F...0x9F, 0x2028...0x202E, 0x2066...0x2069: true

@@ -1,6 +1,6 @@
 package import DecreePaxos
 
-/// Chooses the nodes of shards for which the cluster file says only how many replicas they have. The same file gives the same nodes everywhere.
+/// Chooses the nodes for shards that have only a replica count in the cluster file. The same file gives the same result on every node.
 package struct ReplicaPlacement {
     private let nodes: [NodeDescription]
     /// How many replicas each node has so far.
@@ -13,8 +13,9 @@ package struct ReplicaPlacement {
         for node in nodes { loads[node, default: 0] += 1 }
     }
 
-    /// Takes datacenters that have no replica of the shard yet first. Among their nodes it prefers those of `kept`, which have been noted, and then
-    /// the one with the fewest replicas. `leader` and `witnesses` get one in any case. Returns the nodes in ascending order.
+    /// Chooses `count` nodes, and returns them in ascending order. `leader` and `witnesses` are always included. For the rest, datacenters
+    /// without a replica of the shard come first, then the nodes in `kept` (which must have been passed to `note`), then the node with the
+    /// fewest replicas.
     package mutating func choose(_ count: Int, leader: NodeID?, witnesses: [NodeID] = [], keeping kept: [NodeID] = []) -> [NodeID] {
         for node in kept { loads[node, default: 0] -= 1 }
         var chosen = nodes.filter { $0.id == leader || witnesses.contains($0.id) }

@@ -1,20 +1,20 @@
 package import DecreePaxos
 
-/// The splits (`from:`) and merges (`into:`) that have made a cluster's shards (docs/internals/moving-keys.md).
+/// The splits (`from:`) and merges (`into:`) that produced a cluster's shards (docs/internals/moving-keys.md).
 ///
-/// Keys only move to shards that come later in one order. So no key comes back to a shard, and a scan in that order misses none.
+/// The shards have a total order, and keys move only to later shards. So no key returns to a shard, and a scan in that order misses none.
 package struct ShardHistory: Hashable, Sendable {
-    /// Neighbouring keys that take the same way.
+    /// A range of keys that all pass through the same sequence of shards.
     package struct Stretch: Hashable, Sendable {
         package var keys: KeyRange
-        /// From the shard that has had the keys first to the one that owns them.
+        /// The shards that the keys pass through, from the first one to their final owner.
         package var holders: [ShardID]
     }
 
-    /// In their order, with those that are removed after a merge.
+    /// All shards in order, including those that were removed after a merge.
     package let shards: [ShardDescription]
     private let ordinals: [ShardID: Int]
-    /// For each shard into which others are merged: where its own keys have begun.
+    /// For each target of a merge: the lower bound of its range before any merge.
     private let firstKeys: [ShardID: [UInt8]]
 
     init(_ ordered: [ShardDescription]) {
@@ -25,7 +25,7 @@ package struct ShardHistory: Hashable, Sendable {
         }
     }
 
-    /// Ascending by range, but each merged shard before its target. Shards whose targets do not exist, or form a circle, come last.
+    /// Sorts shards by range, but puts each merged shard before its target. Shards whose targets do not exist, or form a cycle, come last.
     static func ordered(_ all: [ShardDescription]) -> [ShardDescription] {
         let ascending: [ShardDescription] = all.sorted { $0.keys.lower.lexicographicallyPrecedes($1.keys.lower) }
         guard all.contains(where: { $0.target != nil }) else { return ascending }
@@ -47,7 +47,7 @@ package struct ShardHistory: Hashable, Sendable {
 
     package func isTarget(_ shard: ShardDescription) -> Bool { firstKeys[shard.id] != nil }
 
-    /// The shard, and all that are split off it, directly or not. Each comes after its source.
+    /// The shard and all shards split off it, directly or indirectly. Each comes after its source.
     package func family(of shard: ShardDescription) -> [ShardDescription] {
         var family = [shard]
         var ids = Set([shard.id])
@@ -77,7 +77,7 @@ package struct ShardHistory: Hashable, Sendable {
         }
     }
 
-    /// The shards that were split off this one, and have been merged and removed since. Each has the keys that it got.
+    /// The shards that were split off this one, and later merged and removed. Each has the keys that it received.
     package func removedReceivers(of shard: ShardDescription) -> [ShardDescription] {
         guard hasMerges else { return [] }
         return shards.filter { $0.source == shard.id && $0.isRemoved }.map { $0.with(keys: firstRange(of: $0)) }
@@ -86,11 +86,11 @@ package struct ShardHistory: Hashable, Sendable {
     /// The shard into which this one is merged, with the keys that it gets.
     package func target(of shard: ShardDescription) -> ShardDescription? { shard.target.flatMap { self[$0] }?.with(keys: shard.keys) }
 
-    /// The shards and their ranges as they were before any split or merge. Nodes with different cluster files work together as long as these are
-    /// the same: they agree on where each key is, or was.
+    /// The shards and their ranges before any split or merge. Nodes with different cluster files work together as long as these are the
+    /// same: they agree on where each key is, or was.
     package var originalRanges: [(name: String, text: String)] { firstTexts(of: origins) }
 
-    /// The same for the shards that were added later. A node that lacks one refuses its keys.
+    /// Like `originalRanges`, for the shards that were added later. A node that does not know such a shard refuses its keys.
     var addedRanges: [(name: String, text: String)] { firstTexts(of: shards.filter(\.isAdded)) }
 
     private func firstTexts(of roots: [ShardDescription]) -> [(name: String, text: String)] {
@@ -102,16 +102,16 @@ package struct ShardHistory: Hashable, Sendable {
         }
     }
 
-    /// The shards with which the cluster has begun.
+    /// The shards that the cluster started with.
     package var origins: [ShardDescription] {
         shards.filter { $0.source == nil && !$0.isAdded }.sorted { firstKey(of: $0).lexicographicallyPrecedes(firstKey(of: $1)) }
     }
 
-    /// The genesis checksum of one group identifies the cluster. Any group will do, as long as all nodes take the same. It must have been there when the
-    /// cluster began, so it is not split off another shard.
+    /// The shard whose genesis checksum identifies the cluster. Any shard will do, as long as all nodes pick the same. It must be one that
+    /// the cluster started with, and not one that was split off later.
     package var identifyingShard: ShardID? { origins.map(\.id).min() }
 
-    /// The ways of all keys that a shard has had, ascending.
+    /// All keys that any shard has had, divided by the sequence of shards that they pass through. Ascending.
     package var stretches: [Stretch] {
         guard hasMerges else {
             return shards.map {
@@ -133,7 +133,7 @@ package struct ShardHistory: Hashable, Sendable {
         }
     }
 
-    /// The same without the shards that the keys are known to have left: those up to the last one that is removed.
+    /// Like `stretches`, but without the shards that the keys are known to have left: those up to the last removed one.
     package var routes: [Stretch] {
         stretches.reduce(into: []) { routes, stretch in
             let holders: [ShardID] = stretch.holders.reversed().prefix { self[$0]?.isRemoved == false }.reversed()

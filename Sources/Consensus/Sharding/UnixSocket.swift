@@ -1,7 +1,7 @@
 /// A Unix socket at which a node accepts clients.
 package struct UnixSocket: Hashable, Sendable {
     package let path: String
-    /// The file's permissions. A client needs the right to write.
+    /// The file's permissions. A client needs write permission.
     package let mode: UInt32
 
     package static let defaultMode: UInt32 = 0o600
@@ -16,7 +16,7 @@ package struct UnixSocket: Hashable, Sendable {
     /// In octal, as for `chmod`.
     package var modeText: String { String(mode, radix: 8) }
 
-    /// Nil unless the owner may connect: only a connection tells a node whether a file at its path is stale.
+    /// Parses an octal mode. Nil unless the owner may connect: a node can tell only by connecting whether a file at its path is stale.
     package static func mode(_ text: String) -> UInt32? { UInt32(text, radix: 8).flatMap { 0o600...0o777 ~= $0 ? $0 : nil } }
 
     package static func problem(withMode text: String) -> String? {

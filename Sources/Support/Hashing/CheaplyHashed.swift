@@ -1,5 +1,5 @@
-/// A key of dictionaries and sets that needs no SipHash, since no client can choose its bits. SipHash takes 150 instructions for a number,
-/// and 30 for each byte of an array.
+/// A dictionary or set key that skips SipHash, which is safe since no client can choose its bits. SipHash takes 150 instructions for a
+/// number, and 30 for each byte of an array.
 @usableFromInline package protocol CheaplyHashed: Hashable {
     var hashedBits: UInt64 { get }
 }
@@ -7,7 +7,7 @@
 extension CheaplyHashed {
     @inlinable package func hash(into hasher: inout Hasher) { hasher.combine(hashedBits) }
 
-    /// The standard library's tables call this requirement of `Hashable`. Without it they would fall back on `hash(into:)`.
+    /// `Dictionary` and `Set` call this requirement of `Hashable`. Without it they would fall back on `hash(into:)`.
     @inlinable package func _rawHashValue(seed: Int) -> Int {
         let product = (hashedBits ^ UInt64(truncatingIfNeeded: seed)).multipliedFullWidth(by: 0x9E37_79B9_7F4A_7C15)
         return Int(truncatingIfNeeded: product.high ^ product.low)

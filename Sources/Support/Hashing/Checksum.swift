@@ -1,5 +1,5 @@
-/// A 64-bit checksum for log rows, and for frames between nodes. It protects against accidents, not against forgers. It takes eight bytes
-/// at a time through a multiply and a fold, in the manner of wyhash. It is part of the disk and wire formats, so it must never change.
+/// A 64-bit checksum for log rows, and for frames between nodes. It detects accidental corruption, not tampering. Like wyhash, it
+/// multiplies and folds eight bytes at a time. It is part of the disk and wire formats, so it must never change.
 package enum Checksum {
     private static let first: UInt64 = 0x9E37_79B9_7F4A_7C15
     private static let second: UInt64 = 0xD6E8_FEB8_6659_FD93
@@ -11,7 +11,7 @@ package enum Checksum {
 
     package static func begin(seed: UInt64) -> UInt64 { seed ^ first }
 
-    /// The state after all whole words, and the bytes that are left over.
+    /// Processes all whole 8-byte words. Returns the new state, and the leftover bytes.
     package static func words(of bytes: UnsafeRawBufferPointer, _ state: UInt64) -> (state: UInt64, tail: UInt64) {
         var state = state
         let wordCount: Int = bytes.count >> 3

@@ -1,11 +1,11 @@
-/// The sum of one page of an SQLite file. It is part of the disk format, so it must never change.
+/// The checksum of one page of an SQLite file. It is part of the disk format, so it must never change.
 package enum PageChecksum {
     package static let pageBytes = 4096
-    /// No page has this sum.
+    /// A placeholder that no page has as its checksum.
     package static let unknown: UInt32 = 0
 
-    /// `bytes` is the whole page, and pages count from 1. The sum of the first leaves out what a change of the journal mode writes there
-    /// (<https://www.sqlite.org/fileformat2.html#the_database_header>), since that write bypasses the write-ahead log.
+    /// `bytes` is the whole page, and pages count from 1. The checksum of page 1 ignores the fields that a change of the journal mode
+    /// writes (<https://www.sqlite.org/fileformat2.html#the_database_header>), since that write bypasses the write-ahead log.
     package static func of(_ bytes: UnsafeRawBufferPointer, page: Int) -> UInt32 {
         precondition(bytes.count == pageBytes, "a sum covers a whole page")
         guard page == 1 else { return of(bytes) }
@@ -15,7 +15,7 @@ package enum PageChecksum {
         return first.withUnsafeBytes(of)
     }
 
-    /// Four chains run side by side, since each step of one has to wait for a multiplication.
+    /// Computes four independent chains, so that the CPU can overlap their multiplications.
     private static func of(_ bytes: UnsafeRawBufferPointer) -> UInt32 {
         func word(at offset: Int) -> UInt64 { UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) }
         var chains: (UInt64, UInt64, UInt64, UInt64) = (1, 2, 3, 4)

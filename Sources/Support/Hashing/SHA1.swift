@@ -1,6 +1,6 @@
-/// SHA-1, by which Redis names scripts. It identifies, and protects nothing: texts with the same hash can be made on purpose.
+/// SHA-1, which Redis uses to identify scripts. It is not for security: collisions can be made on purpose.
 package enum SHA1 {
-    /// 20 bytes.
+    /// The 20-byte digest.
     package static func hash(_ bytes: [UInt8]) -> [UInt8] {
         var state: [UInt32] = [0x6745_2301, 0xEFCD_AB89, 0x98BA_DCFE, 0x1032_5476, 0xC3D2_E1F0]
         var words = [UInt32](repeating: 0, count: 80)
@@ -23,7 +23,7 @@ package enum SHA1 {
         return state.flatMap { word in withUnsafeBytes(of: word.bigEndian) { Array($0) } }
     }
 
-    /// 40 lower-case digits.
+    /// The digest as 40 lower-case hexadecimal digits.
     package static func hexadecimal(_ bytes: [UInt8]) -> [UInt8] {
         let digits = Array("0123456789abcdef".utf8)
         return hash(bytes).flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }

@@ -1,5 +1,5 @@
-/// Ends the process when a property that safety rests on does not hold, in release builds too. Continuing would risk a wrong answer,
-/// and recovery from disk does not.
+/// Ends the process if a safety property does not hold, in release builds too. Continuing would risk a wrong answer, while recovering from
+/// disk does not.
 @inline(__always)
 @inlinable package func invariant(
     _ holds: @autoclosure () -> Bool, _ property: @autoclosure () -> String, file: StaticString = #fileID, line: UInt = #line

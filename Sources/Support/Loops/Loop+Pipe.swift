@@ -3,8 +3,8 @@ package import NIOCore
 import NIOPosix
 
 extension Loop {
-    /// Lets other loops wake this one through a pipe. An event loop reads its sockets only when it has no task left, so tasks from many busy
-    /// loops could keep it from its peers and clients. A pipe takes turns with the sockets.
+    /// Lets other loops wake this one through a pipe. An event loop reads its sockets only when it has no task left, so tasks from many
+    /// busy loops could starve its peers and clients. A pipe is polled fairly with the sockets.
     package func openPipe() -> EventLoopFuture<Void> {
         guard all.count > 1 else { return eventLoop.makeSucceededVoidFuture() }
         var ends: [Int32] = [-1, -1]
@@ -39,7 +39,7 @@ private final class Pipe: Sendable {
         close(writing)
     }
 
-    /// Never waits: the pipe holds one byte at most.
+    /// Never blocks, since the pipe holds at most one byte.
     func writeByte() {
         var byte: UInt8 = 0
         _ = write(writing, &byte, 1)

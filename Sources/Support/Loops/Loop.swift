@@ -1,20 +1,20 @@
 package import NIOCore
 import Synchronization
 
-/// One event loop of a set: posts work to the others, and does what they have posted. Confined to that loop.
+/// One event loop of a `LoopSet`. It posts work to the other loops, and runs the work that they post. Confined to that loop.
 ///
-/// Work is in the other loop's inbox at once, but that loop is woken only at the end of this one's turn. So it takes a whole batch.
+/// Work enters the other loop's inbox immediately, but that loop is woken only at the end of this iteration, so it gets a whole batch.
 package final class Loop {
     package let all: LoopSet
     package let index: Int
     package let eventLoop: any EventLoop
     private let inbox: Inbox
-    /// The loops that have got work since they were last woken.
+    /// The loops that were sent work since they were last woken.
     private var receivers: [Int] = []
-    /// The batch that is being worked on. It changes places with the inbox's array, so neither has to grow again.
+    /// The batch that is being run. It is swapped with the inbox's array, so that both keep their capacity.
     private var batch: [@Sendable () -> Void] = []
 
-    /// What a piece of work counts without its payload.
+    /// The size that a work item counts as, without its payload.
     private static let workBytes = 256
 
     package init(_ index: Int, of all: LoopSet) {
@@ -24,13 +24,13 @@ package final class Loop {
         inbox = all.inboxes[index]
     }
 
-    /// Other threads call `wake`, which has to bring about a call of `woke` on this loop.
+    /// Registers `wake`, which other threads call. It must cause a call of `woke` on this loop.
     package func open(wake: @escaping @Sendable () -> Void) {
         inbox.state.withLock { $0.wake = wake }
         inbox.wakeIfNeeded()
     }
 
-    /// `byteCount` is for payloads that nothing else bounds.
+    /// Posts work to another loop. Pass `byteCount` for payloads whose size nothing else limits.
     package func post(to other: Int, byteCount: Int = 0, _ work: @escaping @Sendable () -> Void) {
         let (all, inbox) = (all, all.inboxes[other])
         inbox.state.withLock { state in
@@ -43,7 +43,7 @@ package final class Loop {
         receivers.append(other)
     }
 
-    /// Happens by itself at the end of the turn.
+    /// Wakes the loops that were sent work. This runs automatically at the end of the iteration.
     package func wakeReceivers() {
         while let other = receivers.popLast() { all.inboxes[other].wakeIfNeeded() }
     }
@@ -53,8 +53,8 @@ package final class Loop {
         takePosted()
     }
 
-    /// Runs the work that other loops have posted. This comes before any input from outside. Its sender may have had a reply from another loop, and relies on what that
-    /// loop has posted before the reply.
+    /// Runs the work that other loops have posted. Call this before handling any outside input: its sender may have had a reply from
+    /// another loop, and rely on what that loop posted before the reply.
     package func takePosted() {
         guard inbox.byteCount.load(ordering: .acquiring) > 0, batch.isEmpty else { return }
         var taken = batch
@@ -70,7 +70,7 @@ package final class Loop {
 }
 
 extension LoopSet {
-    /// Drops the work that is left once all loops have ended. That work may refer to this set, and would keep it for ever.
+    /// Drops the work that is left once all loops have ended. That work may refer to this set, which would be a retain cycle.
     package func discardPosted() {
         for inbox in inboxes { inbox.state.withLock { $0 = Inbox.State() } }
     }

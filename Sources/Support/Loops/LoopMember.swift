@@ -1,6 +1,6 @@
 import NIOCore
 
-/// One object for each loop of a set. Each can be reached only on its own loop, and has to live as long as the loops do.
+/// Holds one object for each loop of a set. Each may be accessed only on its own loop, and has to live as long as the loops do.
 package final class PerLoop<Member: AnyObject>: Sendable {
     private struct Place {
         unowned let member: Member
@@ -17,11 +17,11 @@ package final class PerLoop<Member: AnyObject>: Sendable {
         return place.member
     }
 
-    /// That of the caller's loop.
+    /// The object of the caller's loop.
     package var current: Member { self[places.firstIndex { $0.eventLoop.inEventLoop } ?? 0] }
 }
 
-/// An object of which each loop has one. Work for its own loop is done at once. Completions are called on the caller's loop.
+/// An object that exists once on each loop. Work for its own loop runs inline. Completions are called on the caller's loop.
 package protocol LoopMember: AnyObject, SendableMetatype {
     var loop: Loop { get }
     var members: PerLoop<Self> { get }
@@ -47,7 +47,7 @@ extension LoopMember {
         }
     }
 
-    /// The answers are in the order of the loops.
+    /// Asks the member on each loop. The answers are in the order of the loops.
     package func askEveryLoop<Answer: Sendable>(
         _ question: @escaping @Sendable (Self, @escaping (Answer) -> Void) -> Void, completion: @escaping ([Answer]) -> Void
     ) {
@@ -60,7 +60,7 @@ extension LoopMember {
         }
     }
 
-    /// The same for what each loop knows at once.
+    /// Like `askEveryLoop`, for a question that each loop answers synchronously.
     package func gather<Answer: Sendable>(_ question: @escaping @Sendable (Self) -> Answer, completion: @escaping ([Answer]) -> Void) {
         askEveryLoop({ member, answer in answer(question(member)) }, completion: completion)
     }

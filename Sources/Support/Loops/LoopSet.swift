@@ -18,14 +18,14 @@ package final class LoopSet: Sendable {
 
     package var count: Int { eventLoops.count }
 
-    /// Nobody should take requests of clients now.
+    /// Whether any loop is behind. While one is, no loop should accept client requests.
     package var isAnyBehind: Bool { behindCount.load(ordering: .relaxed) > 0 }
 
-    /// Whatever may be lost should be dropped instead of posted.
+    /// Whether that loop's inbox is full. If so, work that may be lost should be dropped instead of posted.
     package func isFull(_ index: Int) -> Bool { inboxes[index].byteCount.load(ordering: .relaxed) > 8 * behindBytes }
 }
 
-/// One queue for all senders, so that work never overtakes what has caused it.
+/// A loop's queue of posted work. All senders share it, so that work never overtakes the work that caused it.
 final class Inbox: Sendable {
     struct State {
         var work: [@Sendable () -> Void] = []

@@ -1,12 +1,12 @@
-/// Counts durations by their length. Its size is fixed, and counting allocates nothing.
+/// A histogram of durations. It has a fixed size, and adding to it does not allocate.
 package struct DurationHistogram: Hashable, Sendable {
-    /// The upper bounds of the buckets in nanoseconds, ascending. Whatever is longer goes to one more bucket.
+    /// The upper bounds of the buckets in nanoseconds, ascending. Longer durations go to an overflow bucket.
     package static let bounds: [Int64] = [
         100_000, 250_000, 500_000, 1_000_000, 2_500_000, 5_000_000, 10_000_000, 25_000_000, 50_000_000, 100_000_000, 250_000_000,
         500_000_000, 1_000_000_000, 2_500_000_000, 5_000_000_000,
     ]
 
-    /// For each bucket its own durations, without those of the smaller ones.
+    /// The count of each bucket. The counts are not cumulative.
     package private(set) var counts = [UInt64](repeating: 0, count: bounds.count + 1)
     package private(set) var totalNanoseconds: UInt64 = 0
 
@@ -34,8 +34,8 @@ package struct DurationHistogram: Hashable, Sendable {
         return difference
     }
 
-    /// An estimate of the duration that this share of all does not exceed, in seconds. Within a bucket it assumes an even distribution. Nil
-    /// if there are none; the last bound if it is above that.
+    /// Estimates a quantile in seconds, assuming an even distribution within each bucket. Returns nil if the histogram is empty, and the
+    /// last bound if the quantile is above it.
     package func quantile(_ share: Double) -> Double? {
         let rank = share * Double(count)
         guard rank > 0 else { return nil }

@@ -1,4 +1,4 @@
-/// Writes metrics in Prometheus' text form, version 0.0.4.
+/// Writes metrics in the Prometheus text format, version 0.0.4.
 ///
 ///     # HELP name what it is
 ///     # TYPE name counter
@@ -23,7 +23,7 @@ package struct MetricsText {
 
     package init() {}
 
-    /// Something that only grows. Its name ends in `_total`.
+    /// Writes a counter, a value that only grows. Its name ends in `_total`.
     package mutating func counter(_ name: String, _ help: String, _ samples: [Sample<Double>]) { write(name, .counter, help, samples) }
 
     package mutating func counter(_ name: String, _ help: String, _ value: Double) { counter(name, help, [Sample(value)]) }
@@ -32,7 +32,7 @@ package struct MetricsText {
 
     package mutating func gauge(_ name: String, _ help: String, _ value: Double) { gauge(name, help, [Sample(value)]) }
 
-    /// Durations in seconds.
+    /// Writes a histogram of durations, in seconds.
     package mutating func histogram(_ name: String, _ help: String, _ samples: [Sample<DurationHistogram>]) {
         begin(name, .histogram, help, isEmpty: samples.isEmpty)
         for sample in samples {

@@ -53,7 +53,7 @@ package final class ChildProcess: Sendable {
     }
 }
 
-/// Other programs, which may not be installed.
+/// Finds other programs, which may not be installed.
 package enum Program {
     package static func path(of name: String) -> String? {
         let folders: [String] = (ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin").components(separatedBy: ":")

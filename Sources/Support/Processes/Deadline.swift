@@ -1,10 +1,10 @@
 import Glibc
 
-/// A timeout for polling a condition. A wall clock that jumps does not move it.
+/// A timeout for polling a condition. Jumps of the wall clock do not affect it.
 package struct Deadline {
     private let end: ContinuousClock.Instant?
 
-    /// Nil waits for ever.
+    /// With nil, the deadline never passes.
     package init(_ seconds: Double?) { end = seconds.map { ContinuousClock.now + .seconds($0) } }
 
     package var isPast: Bool { end.map { ContinuousClock.now >= $0 } ?? false }
@@ -15,7 +15,7 @@ package struct Deadline {
         return false
     }
 
-    /// Waits before another attempt. Returns false at once if it is too late for one.
+    /// Sleeps before another attempt. Returns false without sleeping if the deadline has passed.
     package func pause(milliseconds: UInt32) -> Bool {
         guard !isPast else { return false }
         usleep(milliseconds * 1000)

@@ -25,7 +25,7 @@ package final class LocalCluster<Node: Hashable & Sendable>: Sendable {
         kill(nodes)
     }
 
-    /// Sends SIGKILL to all the nodes at once, and waits until they are gone.
+    /// Sends SIGKILL to all the nodes, and then waits until they are gone.
     package func kill(_ nodes: some Sequence<Node>) {
         let killed: [ChildProcess] = nodes.compactMap { processes[$0] }
         for process in killed { process.signal(SIGKILL) }

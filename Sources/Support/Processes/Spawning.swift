@@ -4,7 +4,7 @@ package import Glibc
 package enum Spawning {
     /// Where a program writes its standard output and standard error.
     package enum Output {
-        /// Appended to a file, which is made if there is none.
+        /// Appended to a file, which is created if needed.
         case file(String)
         case descriptor(Int32)
     }
@@ -13,10 +13,10 @@ package enum Spawning {
         package let description: String
     }
 
-    /// Signals do to the new process what they do by default, whatever this process ignores or blocks. Only SIGHUP stays ignored,
-    /// because `nohup` ignores it on purpose.
-    /// - Parameter program: a path, or a name that is looked for in `PATH`; without it, the first word.
-    /// - Parameter input: the descriptor of its standard input; without it, it has none. A process with input gets its own process group, so
+    /// Starts a process with default signal actions, whatever this process ignores or blocks. Only SIGHUP stays ignored, because `nohup`
+    /// ignores it on purpose.
+    /// - Parameter program: a path, or a name to look up in `PATH`. Defaults to the first word.
+    /// - Parameter input: the descriptor for standard input, or nil for `/dev/null`. A process with input gets its own process group, so
     ///   that Ctrl-C reaches only the parent that controls it.
     package static func start(_ words: [String], program: String? = nil, input: Int32? = nil, output: Output) throws(Failure) -> pid_t {
         var actions = posix_spawn_file_actions_t()

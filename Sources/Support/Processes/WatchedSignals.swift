@@ -1,7 +1,7 @@
 import Foundation
 import Synchronization
 
-/// Hands signals to a closure instead of to their default, which would end the process. A signal has one closure at a time.
+/// Handles signals with a closure instead of their default action, which would end the process. A signal has one closure at a time.
 ///
 /// A dispatch source would lose a signal that comes before the source has registered itself.
 package struct WatchedSignals {
@@ -13,7 +13,7 @@ package struct WatchedSignals {
     /// A signal handler may not lock or allocate. It writes the signal's number into this socket, which a thread reads.
     private static let descriptor: Int32? = startReader()
 
-    /// `handler` is called on any thread. In a process without free file descriptors, the signals keep their default.
+    /// `handler` is called on any thread. If the process has no free file descriptors, the signals keep their default actions.
     package init(_ numbers: [Int32], handler: @escaping Handler) {
         self.numbers = numbers
         guard Self.descriptor != nil else { return }
@@ -23,7 +23,7 @@ package struct WatchedSignals {
         }
     }
 
-    /// From now on the signals do what they do by default.
+    /// Restores the signals' default actions.
     package func release() {
         for number in numbers { DefaultSignals.restore(number) }
     }

@@ -12,11 +12,11 @@ package struct SplitMix64: RandomNumberGenerator, Hashable, Sendable {
         return mixed ^ (mixed >> 31)
     }
 
-    /// Below `bound`, by a multiplication instead of a division.
+    /// A random number below `bound`. It uses a multiplication instead of a division.
     package mutating func number(below bound: UInt64) -> UInt64 { next().multipliedFullWidth(by: bound).high }
 
     package mutating func number(below bound: Int) -> Int { Int(truncatingIfNeeded: number(below: UInt64(bound))) }
 
-    /// In 0..<1.
+    /// A random number in 0..<1.
     package mutating func fraction() -> Double { Double(next() >> 11) * 0x1p-53 }
 }
