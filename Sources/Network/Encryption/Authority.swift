@@ -5,9 +5,9 @@ import SwiftASN1
 import Synchronization
 import X509
 
-/// The certificates of `authority.pem`. Each counts as a root, also one that another authority has issued.
+/// The trusted certificates in `authority.pem`. Each counts as a root, even if another authority issued it.
 package struct Authority: Sendable {
-    /// The algorithms of a handshake. The library's own list lacks Ed25519 and P-521.
+    /// The signature algorithms allowed in a handshake. NIOSSL's default list lacks Ed25519 and P-521.
     private static let signatures: [NIOSSL.SignatureAlgorithm] = [
         .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256, .rsaPssRsaeSha384,
         .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
@@ -17,12 +17,12 @@ package struct Authority: Sendable {
         .sha384WithRSAEncryption, .sha512WithRSAEncryption,
     ]
 
-    /// A tool reads its authorities for each connection, and a system has more than a hundred.
+    /// Caches the last parsed authority. A tool loads its authorities for each connection, and a system has more than a hundred.
     private static let last = Mutex<Authority?>(nil)
 
     private let certificates: [NIOSSLCertificate]
     let roots: [Certificate]
-    /// The library follows a chain only to a certificate that has signed itself.
+    /// Whether chains must be verified here, because a root is not self-signed. NIOSSL follows a chain only to a self-signed certificate.
     let needsOwnCheck: Bool
 
     package init(_ certificates: [NIOSSLCertificate]) {
@@ -38,7 +38,7 @@ package struct Authority: Sendable {
         configuration.verifySignatureAlgorithms = Self.signatures
     }
 
-    /// Encrypts a client's connection. The library compares the server's names.
+    /// Makes the TLS handler for the client side of a connection. NIOSSL checks the server's name.
     package func handler(_ context: NIOSSLContext, serverName: String?) throws -> any ChannelHandler {
         guard needsOwnCheck else { return try NIOSSLClientHandler(context: context, serverHostname: serverName) }
         return try NIOSSLClientHandler(context: context, serverHostname: serverName) { chain, promise in
@@ -46,7 +46,7 @@ package struct Authority: Sendable {
         }
     }
 
-    /// `accepts` gets the names in the first certificate, on the event loop.
+    /// Verifies a chain. `accepts` gets the names in the leaf certificate, or the failure, on the event loop.
     func verify(
         _ chain: [NIOSSLCertificate], _ promise: EventLoopPromise<NIOSSLVerificationResult>,
         _ accepts: @escaping @Sendable (Result<[String], EncryptionProblem>) -> Bool
@@ -75,7 +75,7 @@ package struct Authority: Sendable {
         }
     }
 
-    /// The certificates that have issued the first one, and so on. Of two with the same name, the one that lasts longer counts.
+    /// The leaf certificate's issuer, that one's issuer, and so on. Of two with the same name, the one that expires later is used.
     func issuers(of chain: [Certificate]) -> [Certificate] {
         guard let leaf = chain.first else { return [] }
         let path: UnfoldFirstSequence<Certificate> = sequence(first: leaf) { last in
@@ -87,13 +87,13 @@ package struct Authority: Sendable {
         return Array(path.dropFirst().prefix(chain.count))
     }
 
-    /// The reasons of the library's own policy print whole certificates as Swift values.
+    /// A readable text for a policy failure. The library's own policy prints whole certificates as Swift values.
     private static func text(of reason: PolicyFailureReason) -> String {
         guard "\(reason)".contains("RFC5280Policy") || "\(reason)".contains("(") else { return "\(reason)" }
         return "an issuer lacks CA:TRUE, or its path length or name constraints forbid it; openssl verify says which"
     }
 
-    /// The verifier does not say which of its rules was broken.
+    /// Finds out why a chain was refused, since the verifier does not say which rule was broken.
     private func cause(in chain: [Certificate], otherwise: String) -> String {
         let own: String = "the certificate of \(chain[0].nodeNames.first ?? "nobody")"
         for certificate in [chain[0]] + issuers(of: chain) {
@@ -114,7 +114,7 @@ package struct Authority: Sendable {
     }
 }
 
-/// Accepts the critical extensions that say whose certificate it is, and that it is one for TLS.
+/// A policy that accepts a critical subject alternative name, and a critical extended key usage if that allows TLS.
 private struct NamesAndUses: VerifierPolicy {
     let verifyingCriticalExtensions: [ASN1ObjectIdentifier] = [.X509ExtensionID.subjectAlternativeName, .X509ExtensionID.extendedKeyUsage]
 

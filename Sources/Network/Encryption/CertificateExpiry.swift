@@ -1,8 +1,8 @@
 package import Foundation
 
-/// When a node's certificate stops working: at its own end, or at that of an authority above it.
+/// When a node's certificate expires, and when the first authority above it does. It stops working at the earlier date.
 package struct CertificateExpiry: Hashable, Sendable {
     package let own: Date
-    /// Nil if no authority of its issuer's name is known.
+    /// Nil if the certificate's issuer is not known.
     package let authority: Date?
 }

@@ -67,7 +67,7 @@ struct CertificateFiles {
         }
     }
 
-    /// For connections to other nodes, and from them. Both sides show a certificate. The verification is the caller's, see `Encryption`.
+    /// The TLS context for connections to or from other nodes. Both sides present a certificate. The caller verifies it (see `Encryption`).
     func peerContext(isServer: Bool) throws -> NIOSSLContext {
         var configuration = isServer ? server : TLSConfiguration.makeClientConfiguration()
         configuration.certificateChain = chain.map { .certificate($0) }
@@ -91,14 +91,14 @@ struct CertificateFiles {
     }
 }
 
-/// One line for people: what is wrong with certificates or keys.
+/// A problem with certificates or keys, described in one line for users.
 package struct EncryptionProblem: Error, Hashable, CustomStringConvertible {
     package let description: String
     init(_ description: String) { self.description = description }
 }
 
 extension Certificate {
-    /// Whose certificate it is: its common name, and its names for servers.
+    /// The names that the certificate is issued to: its common name, and its DNS subject alternative names.
     var nodeNames: [String] {
         let common = subject.flatMap { $0 }.filter { $0.type == .RDNAttributeType.commonName }.compactMap { attribute -> String? in
             let value = ASN1Any(attribute.value)

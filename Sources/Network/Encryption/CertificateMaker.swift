@@ -3,7 +3,7 @@ package import Foundation
 import SwiftASN1
 import X509
 
-/// Makes a cluster's authority, and certificates that it signs. All keys are P-256.
+/// Creates a cluster's certificate authority, and the certificates that it signs. All keys are P-256.
 package struct CertificateMaker {
     private static let authorityDays = 3650
 
@@ -22,7 +22,7 @@ package struct CertificateMaker {
         }
     }
 
-    /// A new authority for the cluster. Its private key makes everybody a node who has it.
+    /// Creates a new authority for the cluster. Anyone who has its private key can act as a node.
     package init(cluster: String, now: Date) throws {
         let key = P256.Signing.PrivateKey()
         let name = try DistinguishedName { CommonName("Decree cluster \(cluster)") }
@@ -39,24 +39,24 @@ package struct CertificateMaker {
         self.now = now
     }
 
-    /// The authority that was made earlier.
+    /// Loads an existing authority.
     package init(_ pair: Pair, now: Date) throws {
         certificate = try Certificate(pemEncoded: pair.certificate)
         key = try P256.Signing.PrivateKey(pemRepresentation: pair.key)
         self.now = now
     }
 
-    /// For about how many days the authority stays valid. No certificate of it lasts longer.
+    /// For about how many days the authority stays valid. No certificate that it signs lasts longer.
     package var remainingDays: Int { Int((certificate.notValidAfter.timeIntervalSince(now) / 86_400).rounded()) }
 
-    /// False if the key is that of another authority. Nobody would accept what it signs.
+    /// Whether the private key matches the authority's certificate. If not, nothing that it signs would be accepted.
     package var hasOwnKey: Bool { certificate.publicKey == Certificate.PublicKey(key.publicKey) }
 
     package func authority() throws -> Pair {
         Pair(certificate: try certificate.serializeAsPEM().pemString + "\n", key: key.pemRepresentation + "\n")
     }
 
-    /// `hosts` are the addresses at which others know the node; a client has none.
+    /// Issues a certificate. `hosts` are the addresses at which others reach the node, and are empty for a client.
     package func make(name: String, hosts: [String], days: Int) throws -> Pair {
         let own = P256.Signing.PrivateKey()
         let names = hosts.map { host -> GeneralName in
@@ -76,7 +76,7 @@ package struct CertificateMaker {
         return Pair(certificate: try leaf.serializeAsPEM().pemString + "\n", key: own.pemRepresentation + "\n")
     }
 
-    /// Nil for a name.
+    /// The bytes of an IPv4 or IPv6 address. Nil if `host` is a name.
     static func bytes(ofAddress host: String) -> [UInt8]? {
         var short = in_addr()
         var long = in6_addr()

@@ -1,10 +1,10 @@
 import Foundation
 
-/// A node's files in its folder of certificates. The names of `decree certificates` come before those of a Kubernetes secret.
+/// The paths of a node's certificate files. The file names of `decree certificates` take precedence over those of a Kubernetes secret.
 package struct CertificatePaths {
     /// The certificates that this cluster trusts.
     let authority: String
-    /// The node's certificate, with those between it and the authority.
+    /// The node's certificate, with any intermediate certificates.
     let certificate: String
     package let key: String
 

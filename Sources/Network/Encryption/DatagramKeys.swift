@@ -2,19 +2,19 @@ import Crypto
 import Foundation
 package import NIOCore
 
-/// The form of an encrypted datagram: magic "DCRX", sender u16, number of the key u32, counter u64, the encrypted frame, tag (16). Numbers are
-/// little-endian. AES-GCM covers all of it. The nonce is the counter, which never repeats for a key.
+/// The format of an encrypted datagram: magic "DCRX", sender u16, key number u32, counter u64, the encrypted frame, tag (16 bytes). Numbers
+/// are little-endian. AES-GCM authenticates all of it. The nonce is the counter, which never repeats for a key.
 package enum SealedDatagram {
     package static let magic: UInt32 = 0x5852_4344
     static let headerByteCount = 18
-    /// How much longer than its frame a datagram is.
+    /// How many bytes encryption adds to a frame.
     package static let overhead = headerByteCount + 16
 
     package static func isOne(_ datagram: ByteBuffer) -> Bool {
         datagram.getInteger(at: datagram.readerIndex, endianness: .little, as: UInt32.self) == magic
     }
 
-    /// Who says to have sent it.
+    /// The node that the datagram claims to come from.
     package static func sender(of datagram: ByteBuffer) -> UInt16? {
         datagram.getInteger(at: datagram.readerIndex + 4, endianness: .little)
     }
@@ -24,7 +24,7 @@ package enum SealedDatagram {
     }
 }
 
-/// A key as its owner sends it to a peer, over their encrypted stream.
+/// A datagram key, as a node sends it to a peer over their encrypted stream.
 package struct DatagramKey: Hashable, Sendable {
     package let number: UInt32
     package let bytes: [UInt8]
@@ -35,7 +35,7 @@ package struct DatagramKey: Hashable, Sendable {
     }
 }
 
-/// Encrypts datagrams for one peer. A key is used once the peer has it.
+/// Encrypts datagrams for one peer. A new key is used only once the peer is known to have it.
 package struct DatagramSealer {
     private struct Key {
         let number: UInt32
@@ -47,7 +47,7 @@ package struct DatagramSealer {
 
     private let sender: UInt16
     private var current: Key?
-    /// Sent to the peer before the probe of this number.
+    /// The key that awaits confirmation. It was sent to the peer before the probe with this number.
     private var next: (key: Key, probe: UInt64)?
     private var renewedAt = NIODeadline.distantPast
 
@@ -57,10 +57,10 @@ package struct DatagramSealer {
 
     package func needsKey(at now: NIODeadline) -> Bool { next == nil && now - renewedAt > Self.lifetime }
 
-    /// A key for the peer. Its echo to the probe shows that it has the key.
+    /// Creates a key to send to the peer before `probe`. The peer's echo of that probe confirms that it has the key.
     package mutating func makeKey(before probe: UInt64, at now: NIODeadline) -> DatagramKey {
         let key = SymmetricKey(size: .bits256)
-        // Begins anywhere, so that a peer does not take the key of an earlier process for this one.
+        // Key numbers start at random, so that a peer does not mistake an earlier process's key for this one.
         let number = (next?.key.number ?? current?.number ?? .random(in: 0...UInt32.max)) &+ 1
         next = (Key(number: number, key: key), probe)
         renewedAt = now
@@ -74,7 +74,7 @@ package struct DatagramSealer {
         self.next = nil
     }
 
-    /// Nil without a key.
+    /// Encrypts a frame. Returns nil if there is no confirmed key yet.
     package mutating func seal(_ frame: ByteBuffer) -> ByteBuffer? {
         guard var key = current else { return nil }
         key.counter += 1
@@ -93,14 +93,14 @@ package struct DatagramSealer {
     }
 }
 
-/// Decrypts the datagrams of one peer, each once.
+/// Decrypts the datagrams of one peer, and refuses replays.
 package struct DatagramOpener {
     package enum Refusal: Error {
         /// The key belongs to an earlier process, or to another sender.
         case unknownKey
         /// The datagram was altered in transit, or its sender lacks the key.
         case forged
-        /// It has come before, or is too old to tell.
+        /// The datagram was received before, or is too old to tell.
         case replayed
     }
 
@@ -110,7 +110,7 @@ package struct DatagramOpener {
         var received = ReceivedCounters()
     }
 
-    /// The last two: while a key is renewed, datagrams with the one before are still on their way.
+    /// The last two keys. During a renewal, datagrams with the previous key are still in flight.
     private var keys: [Key] = []
 
     package init() {}
@@ -149,11 +149,11 @@ extension ByteBuffer {
     }
 }
 
-/// Which counters have come: exactly for the newest 960 and more, and as come for all before.
+/// A sliding window for replay detection. It tracks at least the newest 960 counters exactly, and treats all older ones as received.
 struct ReceivedCounters {
     private static let wordCount: UInt64 = 16
 
-    /// A ring of 64 counters each.
+    /// A ring of bit masks, each for 64 counters.
     private var words = [UInt64](repeating: 0, count: Int(wordCount))
     private var highestWord: UInt64 = 0
 

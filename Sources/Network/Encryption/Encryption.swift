@@ -4,7 +4,7 @@ package import NIOCore
 import NIOSSL
 import Synchronization
 
-/// Encrypted connections of one node. Its files may be read again at any time; what is connected stays as it is.
+/// Makes the TLS handlers for a node's connections. The certificate files may be reloaded at any time, without affecting open connections.
 package final class Encryption: Sendable {
     package let settings: EncryptionSettings
     private let folder: String
@@ -16,7 +16,7 @@ package final class Encryption: Sendable {
         let toPeers: NIOSSLContext
         let fromPeers: NIOSSLContext
         let fromClients: NIOSSLContext
-        /// The HTTP port has browsers without a certificate, and nodes with one.
+        /// For the HTTP port, where a certificate is optional: browsers have none, and nodes have one.
         let fromBrowsers: NIOSSLContext
 
         init(_ files: CertificateFiles, _ settings: EncryptionSettings) throws(EncryptionProblem) {
@@ -54,8 +54,8 @@ package final class Encryption: Sendable {
 
     // MARK: - Connections
 
-    /// Encrypts a connection that this node dials. It fails unless `peer` answers. `shown` is called on the event loop once the other side has shown a
-    /// certificate, with the reason if that is refused.
+    /// Encrypts a connection that this node dials. It fails unless the certificate is that of `peer`. `shown` is called on the event loop
+    /// once the other side has presented a certificate, with the reason if it is refused.
     package func handler(dialling peer: String, shown: @escaping @Sendable (_ refusal: String?) -> Void) throws -> any ChannelHandler {
         let (context, authority) = material.withLock { ($0.toPeers, $0.files.authority) }
         return try NIOSSLClientHandler(context: context, serverHostname: nil) { chain, promise in
@@ -72,7 +72,7 @@ package final class Encryption: Sendable {
         }
     }
 
-    /// Encrypts a connection that a peer has dialled. `certified` gets the names in its certificate before anything else comes from it.
+    /// Encrypts a connection that a peer has dialled. `certified` gets the names in the peer's certificate before any data is read.
     package func handler(
         forPeer certified: @escaping @Sendable ([String]) -> Void, refused: @escaping @Sendable (String) -> Void
     ) -> any ChannelHandler {
@@ -97,7 +97,7 @@ package final class Encryption: Sendable {
         return NIOSSLServerHandler(context: context) { chain, promise in authority.verify(chain, promise) { (try? $0.get()) != nil } }
     }
 
-    /// Encrypts a connection to the HTTP port. `certified` gets the names in a certificate of the authority, if the other side has one.
+    /// Encrypts a connection to the HTTP port. If the client presents a certificate from the authority, `certified` gets its names.
     package func handler(forBrowser certified: @escaping @Sendable ([String]) -> Void) -> any ChannelHandler {
         let (context, authority): (NIOSSLContext, Authority) = material.withLock { ($0.fromBrowsers, $0.files.authority) }
         return NIOSSLServerHandler(context: context) { chain, promise in
@@ -108,9 +108,9 @@ package final class Encryption: Sendable {
         }
     }
 
-    /// Whether the other side has ended a connection in the words of TLS.
+    /// Whether the error is a TLS alert from the other side.
     package static func isAlert(_ error: any Error) -> Bool { "\(error)".contains("_ALERT_") }
 
-    /// Whether a connection has ended because the other side has refused this node's certificate. The library names TLS alerts only in its texts.
+    /// Whether the error means that the other side refused this node's certificate. NIOSSL exposes TLS alerts only in its error texts.
     package static func isRefusal(_ error: any Error) -> Bool { "\(error)".contains("ALERT_CERTIFICATE_UNKNOWN") }
 }

@@ -1,11 +1,11 @@
 package import NIOCore
 
-/// The first handler of an accepted connection. It finds out by the first byte whether the other side encrypts, and then leaves.
+/// The first handler of an accepted connection. It detects from the first byte whether the other side uses TLS, and then removes itself.
 package final class EncryptionDetector: ChannelInboundHandler, RemovableChannelHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
-    /// The first byte of a TLS record with a handshake. No request and no frame of a node begins with it.
+    /// The first byte of a TLS handshake record. No client request and no node's frame begins with it.
     private static let handshake: UInt8 = 22
 
     private let acceptsPlain: Bool
@@ -13,7 +13,7 @@ package final class EncryptionDetector: ChannelInboundHandler, RemovableChannelH
     private let refusedPlain: (any Channel) -> Void
     private var isDecided = false
 
-    /// `refusedPlain` is called where the other side does not encrypt and has to. It closes the connection.
+    /// `refusedPlain` is called if TLS is required and the other side does not use it. It must close the connection.
     package init(acceptsPlain: Bool, makeHandler: @escaping () -> any ChannelHandler, refusedPlain: @escaping (any Channel) -> Void) {
         self.acceptsPlain = acceptsPlain
         self.makeHandler = makeHandler

@@ -1,10 +1,10 @@
 import Foundation
 package import NIOCore
 
-/// Who may use a port.
+/// The encryption and authentication rules of an HTTP port.
 package struct HTTPAccess: Sendable {
     package typealias Login = (name: String, password: [UInt8])
-    /// Makes the TLS handler of a connection. It calls its argument, on the event loop, if the other side needs no login.
+    /// Makes the TLS handler of a connection. The handler calls `trusted`, on the event loop, if the client needs no login.
     package typealias Encrypt = @Sendable (_ trusted: @escaping @Sendable () -> Void) -> any ChannelHandler
 
     /// Nil for plain HTTP.
@@ -18,7 +18,7 @@ package struct HTTPAccess: Sendable {
 
     package var isEncrypted: Bool { encrypt != nil }
 
-    /// Nil if the request may be answered. `authorization` is its header field of that name.
+    /// The answer that refuses a request, or nil if the request is allowed. `authorization` is its `Authorization` header.
     func refusal(of path: String, authorization: String?) -> HTTPAnswer? {
         guard !allows(path, authorization.flatMap(Self.login)) else { return nil }
         return .line(

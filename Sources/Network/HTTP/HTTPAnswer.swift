@@ -1,4 +1,4 @@
-/// What a request gets.
+/// An HTTP response.
 package struct HTTPAnswer: Hashable, Sendable {
     package let status: Int
     package let contentType: String

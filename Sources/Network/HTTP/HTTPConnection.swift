@@ -12,10 +12,10 @@ final class HTTPConnection: ChannelInboundHandler {
     /// Nil if the client needs no login.
     private var access: HTTPAccess?
     private var request: HTTPRequestHead?
-    /// Whole requests that are not answered yet, in their order. `bound` bounds them.
+    /// Complete requests that are not answered yet, oldest first. `bound` limits their total size.
     private var waiting: [HTTPRequestHead] = []
     private var isAnswering = false
-    /// The client has been told why its connection ends.
+    /// Whether the final response, which says why the connection closes, has been sent.
     private var isEnding = false
     private var deadline: Scheduled<Void>?
 
@@ -57,7 +57,7 @@ final class HTTPConnection: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch unwrapInboundIn(data) {
         case .head(let head): request = head
-        // Nobody sends a body along with these requests. One that comes anyhow counts for the size of the request.
+        // GET and HEAD normally have no body. One that comes anyway is ignored, but counts towards the request's size.
         case .body: break
         case .end:
             guard let request = request.take() else { return }
@@ -126,7 +126,7 @@ final class HTTPConnection: ChannelInboundHandler {
         }
     }
 
-    /// Replaces the deadline before.
+    /// Schedules the closing of the connection, and cancels the previous deadline.
     private func close(_ context: ChannelHandlerContext, after time: TimeAmount) {
         deadline?.cancel()
         let channel = context.channel
@@ -134,7 +134,7 @@ final class HTTPConnection: ChannelInboundHandler {
     }
 }
 
-/// Bounds the size of a request, whatever it is made of, together with those that wait behind it.
+/// Limits the total bytes of a request and of the pipelined requests behind it.
 final class RequestBound: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
@@ -148,7 +148,7 @@ final class RequestBound: ChannelInboundHandler {
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// The next bytes belong to another request.
+    /// Restarts the count for the next request.
     func reset() { byteCount = 0 }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

@@ -6,7 +6,7 @@ import NIOPosix
 
 /// Fetches a document from another node's HTTP port, on a connection of its own. Time and size are bounded.
 package enum HTTPFetch {
-    /// Why there is no document, in a few words.
+    /// Why the fetch failed, in a few words.
     package struct Failure: Error, Hashable, Sendable, CustomStringConvertible {
         package let description: String
     }

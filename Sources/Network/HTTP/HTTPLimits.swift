@@ -1,14 +1,14 @@
 package import NIOCore
 
-/// What one client, and all of them together, may take of the HTTP port.
+/// The limits of the HTTP port, for each client and in total.
 package struct HTTPLimits: Hashable, Sendable {
-    /// Further connections get one line, and are closed.
+    /// The most open connections. Further ones get a one-line error, and are closed.
     package var connectionsMax = 64
-    /// The size of a request with all of its header, in bytes. A longer one ends the connection.
+    /// The largest request in bytes, including its header. A longer one ends the connection.
     package var requestBytesMax = 16 << 10
-    /// A connection is closed that sends no request for this long. Prometheus asks once a minute at least.
+    /// A connection is closed if it sends no request for this long. Prometheus scrapes at least once a minute.
     package var idleTime = TimeAmount.seconds(120)
-    /// From a request's first byte to its last one, and from there until the client has taken the answer.
+    /// The time limit from a request's first byte until the client has received the answer.
     package var requestTime = TimeAmount.seconds(20)
 
     package init() {}

@@ -4,7 +4,7 @@ import Glibc
 package import NIOCore
 import NIOPosix
 
-/// Answers `GET` and `HEAD` on one port. It has a thread of its own, so that no request delays whatever the answers are about.
+/// Answers `GET` and `HEAD` on one port. It has a thread of its own, so that requests do not delay the work that they report on.
 package final class HTTPServer: Sendable {
     package typealias Respond = @Sendable (_ path: String) -> EventLoopFuture<HTTPAnswer>
 
@@ -27,7 +27,7 @@ package final class HTTPServer: Sendable {
         state = .makeBoxSendingValue(State(limits: limits), eventLoop: group.next())
     }
 
-    /// Opens the port, and returns its number: a free one for port 0. Fails with `HTTPPortError`; it can then be tried again.
+    /// Opens the port, and returns its number. Port 0 picks a free one. Fails with `HTTPPortError`, after which it may be retried.
     /// `respond` is called on `eventLoop`.
     package func listen(at address: Address, access: HTTPAccess? = nil, respond: @escaping Respond) -> EventLoopFuture<Int> {
         let state = state

@@ -1,6 +1,6 @@
-/// Writes the parts of a reply into memory that has been reserved for them. It traps at the end of that memory.
+/// Writes the parts of a reply into memory that has been reserved for them. It traps on writing past the end.
 struct ReplyCursor {
-    /// The longest line with a number.
+    /// The length of the longest RESP line that holds a number.
     static let numberBytesMax: Int = 23
 
     /// CR and LF, as a little-endian number.
@@ -11,7 +11,7 @@ struct ReplyCursor {
 
     init(_ free: UnsafeMutableRawBufferPointer) { self.free = free }
 
-    /// A long answer of short strings must not reserve several times its size.
+    /// The space to reserve for a bulk string. It is tight for short ones, so a reply with many does not reserve several times its size.
     static func bulkBytesMax(_ count: Int) -> Int { count + (count < 100 ? 7 : numberBytesMax + 2) }
 
     @inline(__always) mutating func put(_ byte: UInt8) { free[take(1)] = byte }
@@ -24,7 +24,7 @@ struct ReplyCursor {
         free[start + 1] = UInt8(ascii: "\n")
     }
 
-    /// Nearly every reply has a number, and a `String` of it would cost more than the rest of a short reply.
+    /// Writes a number without a `String`. Nearly every reply has one, and a `String` would cost more than the rest of a short reply.
     @inline(__always) mutating func putNumber(_ type: StaticString, _ value: Int64) {
         put(type.utf8Start[0])
         if value < 0 { put(UInt8(ascii: "-")) }
@@ -51,7 +51,7 @@ struct ReplyCursor {
         place.storeBytes(of: Self.lineEnd.littleEndian, toByteOffset: bytes.count, as: UInt16.self)
     }
 
-    /// A collection's answer has many short strings. The last four bytes of their first line are one number.
+    /// Writes a length line for fewer than 100 bytes, with one store for its last four bytes. A collection's reply has many such strings.
     @inline(__always) private mutating func putShortLength(_ length: UInt32) {
         let zero = UInt32(UInt8(ascii: "0"))
         if length >= 10 { put(UInt8(ascii: "$")) }
@@ -60,7 +60,7 @@ struct ReplyCursor {
         free.storeBytes(of: line.littleEndian, toByteOffset: take(4), as: UInt32.self)
     }
 
-    /// Returns where the bytes begin.
+    /// Advances the cursor by `byteCount`, and returns its previous offset.
     @inline(__always) private mutating func take(_ byteCount: Int) -> Int {
         precondition(byteCount <= free.count &- count, "a reply fits into what was reserved for it")
         defer { count &+= byteCount }

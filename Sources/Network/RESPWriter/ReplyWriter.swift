@@ -64,7 +64,7 @@ extension ByteBuffer {
         }
     }
 
-    /// A reply is one write where possible, since each write checks the buffer's owner and its capacity.
+    /// Writes through a cursor in one buffer operation, since each operation checks the buffer's uniqueness and capacity.
     @inline(__always) private mutating func write(bytesMax: Int, _ body: (inout ReplyCursor) -> Void) {
         writeWithUnsafeMutableBytes(minimumWritableBytes: bytesMax) { free in
             var cursor = ReplyCursor(free)
@@ -121,7 +121,7 @@ extension ProtocolVersion {
 }
 
 extension Reply {
-    /// A request has the same bytes as a reply that lists its words.
+    /// Encodes a request, which has the same bytes as an array reply of its words.
     package static func request(_ words: [String]) -> [UInt8] { strings(words.map { Array($0.utf8) }).bytes(as: .resp2) }
 
     package func bytes(as version: ProtocolVersion) -> [UInt8] {

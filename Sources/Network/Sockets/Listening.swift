@@ -3,9 +3,9 @@ import Glibc
 package import NIOCore
 package import NIOPosix
 
-/// Listens at every address that a name has on this machine: `localhost` has two, and a client may try either alone.
+/// Listens on every address that a host name has on this machine: `localhost` has two, and a client may try only one of them.
 package enum Listening {
-    /// Ascending by the system's preference. Fails where none can be had, or one is in use.
+    /// Returns the listening channels, in the system's order of preference. Fails if no address can be bound, or one is in use.
     package static func start(
         _ bootstrap: ServerBootstrap, at address: Address, eventLoop: any EventLoop,
         lookUp: @escaping NameLookup.Function = NameLookup.blocking
@@ -24,19 +24,19 @@ package enum Listening {
         return EventLoopFuture.whenAllComplete(channels, on: eventLoop).flatMapThrowing { results in
             let open = results.compactMap { try? $0.get() }
             let errors = results.compactMap { result in if case .failure(let error) = result { error } else { nil } }
-            // A name may have an address that this machine lacks: without IPv6, for one.
+            // A name may have an address that this machine lacks, for example without IPv6.
             guard let error = errors.first(where: { !isMissing($0) }) ?? (open.isEmpty ? errors.first : nil) else { return open }
             for channel in open { channel.close(promise: nil) }
             throw error
         }
     }
 
-    /// Why an address can't be had, for the end of a line.
+    /// Why an address can't be bound, worded for the end of an error message.
     package static func reason(_ error: any Error) -> String {
         (error as? IOError).map { reason($0.errnoCode) } ?? "\(error)"
     }
 
-    /// `code` is one of the system's error numbers.
+    /// The same for an `errno` value.
     package static func reason(_ code: Int32) -> String {
         guard code == EADDRNOTAVAIL else { return String(cString: strerror(code)) }
         return "this machine does not have that address; behind NAT add 'listen: 0.0.0.0' to the node in the cluster file"

@@ -4,17 +4,17 @@ import Glibc
 package import NIOCore
 import Synchronization
 
-/// Every address that a name stands for, ascending by the system's preference.
+/// Resolves a host name to all its addresses, in the system's order of preference.
 package enum NameLookup {
     /// Blocks while the name is looked up.
     package typealias Function = @Sendable (Address) throws(LookupProblem) -> [SocketAddress]
 
-    /// What needs no look-up; nil where `host` is a name.
+    /// The address if `host` is an IP literal, which needs no lookup. Nil if it is a name.
     package static func literal(_ address: Address) -> SocketAddress? {
         try? SocketAddress(ipAddress: address.host, port: address.port)
     }
 
-    /// A silent name server takes many seconds to fail: never to be called on an event loop.
+    /// Resolves a name synchronously. Never call this on an event loop: an unresponsive name server takes many seconds to fail.
     @Sendable package static func blocking(_ address: Address) throws(LookupProblem) -> [SocketAddress] {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
@@ -38,7 +38,7 @@ package enum NameLookup {
         return addresses
     }
 
-    /// Looks up on a thread of its own, so that a look-up that hangs keeps no other one waiting.
+    /// Resolves a name on a thread of its own, so that a lookup that hangs does not delay others.
     package static func start(
         _ address: Address, by lookUp: @escaping Function = blocking,
         then: @escaping @Sendable (Result<[SocketAddress], LookupProblem>) -> Void
@@ -49,7 +49,7 @@ package enum NameLookup {
     }
 }
 
-/// A name that stands for no address.
+/// A host name could not be resolved.
 package struct LookupProblem: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
 

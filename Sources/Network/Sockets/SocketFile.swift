@@ -8,12 +8,13 @@ package struct SocketFile: Sendable {
         package let description: String
     }
 
-    /// The caller listens on it, and closes it.
+    /// The bound socket. The caller listens on it, and closes it.
     package let descriptor: Int32
     private let path: String
     private let inode: UInt?
 
-    /// Replaces the file of a process that has ended. No client can connect before the caller listens, and by then the file has its mode.
+    /// Binds the socket, replacing a stale file of an earlier process. No client can connect before the caller listens, and by then the
+    /// file has its mode.
     package init(binding socket: UnixSocket) throws(Problem) {
         if let text = Self.problem(at: socket.path) { throw Problem(description: text) }
         unlink(socket.path)
@@ -29,7 +30,7 @@ package struct SocketFile: Sendable {
         inode = Self.status(socket.path)?.st_ino
     }
 
-    /// Deletes the socket's file, unless another process has replaced it. The descriptor has to be open still, or the inode may have been reused.
+    /// Deletes the socket's file, unless another process has replaced it. The descriptor must still be open, or the inode may be reused.
     package func remove() {
         if Self.status(path)?.st_ino == inode { unlink(path) }
     }
@@ -56,7 +57,7 @@ package struct SocketFile: Sendable {
         Glibc.socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
     }
 
-    /// 0, or the system's error number.
+    /// Calls `body` with the socket address of `path`. Returns 0, or the `errno` value.
     private static func call(_ descriptor: Int32, _ path: String, _ body: (Int32, UnsafePointer<sockaddr>, socklen_t) -> Int32) -> Int32 {
         guard descriptor >= 0 else { return errno }
         guard let address = try? SocketAddress(unixDomainSocketPath: path) else { return ENAMETOOLONG }

@@ -1,7 +1,7 @@
 import NIOCore
 
-/// How long to wait before dialling again. The time doubles from `min` to `max`. Its upper half is random, so that nodes that lost each
-/// other at the same moment do not come back at the same moment.
+/// How long to wait before dialling again. The time doubles from `min` to `max`. Each wait is a random 50 to 100 % of it, so that nodes
+/// that were disconnected together do not reconnect together.
 struct Backoff {
     private let min: TimeAmount
     private let max: TimeAmount

@@ -2,7 +2,7 @@ import DecreePaxos
 import DecreeWire
 import NIOCore
 
-/// The small messages of one event loop iteration to one peer, of all shards, in as few datagrams as can hold them.
+/// Packs the small messages that one event loop iteration sends to one peer, for all shards, into as few datagrams as possible.
 struct DatagramBatch {
     private let codec: FrameCodec
     private let peer: NodeID
@@ -10,11 +10,11 @@ struct DatagramBatch {
     private let allocator = ByteBufferAllocator()
     /// Datagrams that are full and closed.
     private var closed: [ByteBuffer] = []
-    /// The datagram that is still open. It is empty if nothing has been appended in this iteration. Its memory is used again after it has been sent.
+    /// The datagram that is still open. It is empty if nothing has been appended in this iteration. Its memory is reused after sending.
     private var current: ByteBuffer
     /// The open frame in `current`, once something has been appended.
     private var frame: FrameCodec.OpenFrame?
-    /// Whether `current` has been handed over. It is cleared only when it is needed again, once the socket no longer uses its memory.
+    /// Whether `current` has been sent. It is cleared only when it is needed again, by which time the socket no longer uses its memory.
     private var isSent = false
 
     init(codec: FrameCodec, peer: NodeID, byteCountMax: Int) {
@@ -40,7 +40,7 @@ struct DatagramBatch {
         return settle(sectionAt: start)
     }
 
-    /// Hands over all datagrams, and forgets them.
+    /// Passes all datagrams to `send`, and empties the batch.
     mutating func drain(_ send: (ByteBuffer) -> Void) {
         for datagram in closed { send(datagram) }
         closed.removeAll(keepingCapacity: true)

@@ -11,7 +11,7 @@ protocol DatagramDelegate: AnyObject {
 final class DatagramHandler: ChannelInboundHandler {
     typealias InboundIn = AddressedEnvelope<ByteBuffer>
 
-    /// Held until the channel lets go of this handler.
+    /// Retained until the channel releases this handler.
     private let delegate: any DatagramDelegate
     /// How many datagrams have been read in this event loop iteration.
     private var count = 0
@@ -24,8 +24,8 @@ final class DatagramHandler: ChannelInboundHandler {
         delegate.received(datagram: unwrapInboundIn(data).data)
     }
 
-    /// The timers of a thousand groups send more in one iteration than one call reads. Their answers would wait in the socket for longer and longer,
-    /// until leaders step down. So after a call that was full, the next iteration continues reading.
+    /// Allows more read calls in the next iteration if this one read a full batch. The timers of a thousand groups send more datagrams in
+    /// one iteration than one call reads. Their answers would otherwise wait in the socket for longer and longer, until leaders step down.
     func channelReadComplete(context: ChannelHandlerContext) {
         defer { count = 0 }
         guard isBehind != (count >= DatagramSocket.readCount) else { return }
@@ -44,9 +44,9 @@ enum DatagramSocket {
     /// How many datagrams one system call reads.
     fileprivate static let readCount = 32
     fileprivate static let callsMax = 32
-    /// The buffer size for each datagram. A longer one is cut off, and fails its checksum.
+    /// The buffer size for each datagram. A longer one is truncated, and fails its checksum.
     private static let readByteCount = 2048
-    /// The kernel needs a buffer of this size, so that bursts of many shards are not lost.
+    /// The size of the kernel's socket buffers. They have to be large, so that bursts from many shards are not lost.
     private static let socketByteCount = 4 << 20
 
     static func bind(
@@ -54,7 +54,7 @@ enum DatagramSocket {
     ) -> EventLoopFuture<any Channel> {
         DatagramBootstrap(group: eventLoop)
             .channelOption(.datagramVectorReadMessageCount, value: readCount)
-            // This counts system calls. A second one would nearly always find nothing, and the event loop announces what is left.
+            // This counts system calls. A second one would nearly always find nothing, and the event loop reports any remaining data again.
             .channelOption(.maxMessagesPerRead, value: 1)
             .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: readCount * readByteCount))
             .channelOption(.socketOption(.so_rcvbuf), value: socketByteCount)

@@ -1,14 +1,14 @@
 import Glibc
 import NIOCore
 
-/// Sends on the node's one datagram socket directly, and not through its channel. All peers share that socket, and the channel would close
-/// it where this machine's routes or firewall refuse one of them.
+/// Sends on the node's datagram socket directly, bypassing its channel. All peers share that socket, and the channel would close it if this
+/// machine's routes or firewall refused one of them.
 struct DatagramSender {
     enum Outcome: Hashable {
         case sent
         /// The kernel's send buffer is full.
         case full
-        /// Nothing gets from this machine to that address. The value is `errno`.
+        /// This machine can't send to that address. The value is `errno`.
         case refused(Int32)
     }
 

@@ -1,8 +1,8 @@
 import DecreeWire
 import NIOCore
 
-/// Puts a stream's frames together. It holds only what has arrived of a frame, and reserves no memory for what is announced. It refuses a
-/// frame by its header, before the payload has arrived.
+/// Reassembles the frames of a stream. It buffers only the bytes that have arrived, and reserves no memory for a frame's announced length.
+/// It refuses a frame by its header, before the payload has arrived.
 struct FrameAssembler {
     private let codec: FrameCodec
     private let frameByteCountMax: Int
@@ -23,7 +23,7 @@ struct FrameAssembler {
         pending.writeBuffer(&bytes)
     }
 
-    /// Nil until the next frame is complete. After an error, the stream can't be read any further.
+    /// The next frame, or nil until it is complete. After an error, the stream can't be read any further.
     mutating func next() throws(WireError) -> Frame? {
         guard pending.readableBytes >= FrameHeader.byteCountMax else { return nil }
         let header = try codec.header(of: pending, frameByteCountMax: frameByteCountMax)

@@ -1,7 +1,7 @@
 import NIOCore
 import NIOPosix
 
-/// A resolver that returns addresses that are known already. NIO then tries those of both families side by side.
+/// A resolver that returns addresses that are already known. NIO then tries the IPv4 and IPv6 ones concurrently.
 struct KnownAddresses: Resolver, Sendable {
     let addresses: [SocketAddress]
     let eventLoop: any EventLoop

@@ -12,14 +12,14 @@ protocol PeerConnectionDelegate: AnyObject {
     /// The peer has echoed a probe, or keeps accepting bytes.
     func connectionAnswered()
     func connectionLost()
-    /// A key to send before this probe. A new connection needs one, since the peer may be another process.
+    /// Returns a datagram key to send before this probe, if one is due. A new connection needs one, since the peer may have restarted.
     func datagramKey(before probe: UInt64, isNew: Bool) -> DatagramKey?
     func connectionEchoed(_ probe: UInt64)
     func connectionRefused(asRemovedIn epoch: UInt64)
 }
 
-/// This node's stream to one peer. This node dials it, and uses it only for sending. The peer dials its own. On this one it sends back only
-/// echoes, which show that it is still up.
+/// This node's outgoing stream to one peer. This node dials it, and uses it only for sending. The peer dials its own stream, and on this
+/// one sends back only echoes, which show that it is still up.
 final class PeerConnection {
     private enum State {
         case idle
@@ -44,21 +44,21 @@ final class PeerConnection {
     private var backoff: Backoff
     /// How many bytes the channel still held when it was last asked.
     private var channelByteCount = 0
-    /// For how long the peer has neither echoed a probe nor accepted bytes. Only the time in which this node listened counts. After a pause of
-    /// its own the answers are still to be read.
+    /// For how long the peer has neither echoed a probe nor accepted bytes. Only time in which this node was running counts, since after a
+    /// pause of its own the answers are still unread.
     private var silence = TimeAmount.zero
     private var probes = StreamProbes(after: .random(in: 0...UInt64.max))
     private var hasBeenOpen = false
     private(set) var messagesSent: UInt64 = 0
-    /// The present connection is not encrypted, or the next one will not be.
+    /// Whether the current connection, or else the next one, is unencrypted.
     private(set) var isPlain: Bool
     /// Whether the peer's process, and not only its kernel, has answered on this connection.
     private(set) var isAnswering = false
-    /// The peer has shown a certificate on this connection.
+    /// Whether the peer has presented a certificate on this connection.
     private var hasShownCertificate: Bool = false
-    /// How many more handshakes the peer has to cut off before it counts as one without TLS.
+    /// How many more TLS handshakes the peer has to abort before it counts as not supporting TLS.
     private var cutOffsLeft: Int = 1
-    /// For a peer that has had TLS. A crash or a pause looks the same once.
+    /// The value of `cutOffsLeft` for a peer that has used TLS before. A crash or a pause can also abort a single handshake.
     private static let cutOffsMax: Int = 3
 
     init(
@@ -126,8 +126,8 @@ final class PeerConnection {
 
     func start() { dial() }
 
-    /// The peer has just dialled this node, so it is up. Messages that wait for it need not wait for the next attempt. Its own queries wait
-    /// for this node's hello.
+    /// Redials or probes immediately, because the peer has just dialled this node and so is up. Queued messages need not wait for the next
+    /// attempt, and the peer's own queries are waiting for this node's hello.
     func peerHasDialled() {
         if isOpen { return probe() }
         guard case .waiting(let timer) = state else { return }
@@ -218,7 +218,7 @@ final class PeerConnection {
         flush()
     }
 
-    /// For the probe that has just been made.
+    /// The datagram key to send before the latest probe, if one is due.
     private func keyMessage(isNew: Bool) -> LinkMessage? {
         guard !isPlain, let key = delegate?.datagramKey(before: probes.last, isNew: isNew) else { return nil }
         return .datagramKey(number: key.number, bytes: key.bytes)
@@ -229,7 +229,7 @@ final class PeerConnection {
 
 extension PeerConnection: StreamDelegate {
     func streamOpened(_ stream: StreamHandler) {
-        // If a name has several addresses, two may answer at once. The first connection stays.
+        // If a name has several addresses, two may connect concurrently. Keep the first connection.
         guard !isStopped, !isOpen else { return stream.close() }
         state = .open(stream)
         if hasBeenOpen { counts.value.reconnects += 1 }
@@ -243,7 +243,7 @@ extension PeerConnection: StreamDelegate {
         flush()
     }
 
-    /// The greeting precedes all queued messages. So the peer identifies this node at once, and accepts what follows.
+    /// Sends the greeting ahead of all queued messages, so that the peer identifies this node immediately, and accepts what follows.
     private func greet(_ stream: StreamHandler) {
         guard let channel = stream.channel else { return }
         var buffer = channel.allocator.buffer(capacity: 64)
@@ -286,8 +286,8 @@ extension PeerConnection: StreamDelegate {
         if let error = stream.error, Encryption.isRefusal(error) {
             counts.drop(.certificate, "\(peerName) refuses this node's certificate: its log says why")
         }
-        // A peer without TLS disconnects. While the cluster migrates to TLS, attempts alternate between TLS and plain TCP.
-        // One with TLS, or one that is only silent, never gets plain TCP, or a bad certificate would turn the encryption off.
+        // A peer without TLS disconnects. While the cluster migrates to TLS, attempts alternate between TLS and plain TCP. A peer that has
+        // TLS, or is only silent, never gets plain TCP: otherwise a bad certificate would turn encryption off.
         let hasTLS: Bool = exchange(&hasShownCertificate, with: false) || stream.error.map(Encryption.isAlert) ?? false
         if hasTLS {
             cutOffsLeft = Self.cutOffsMax

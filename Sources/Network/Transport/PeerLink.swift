@@ -7,10 +7,10 @@ import DecreeWire
 import Glibc
 import NIOCore
 
-/// Everything between this node and one peer. It decides whether a message goes by datagram or by stream, and gathers what goes each way.
+/// This node's link to one peer. It decides whether a message goes by datagram or by stream, and batches the messages for each.
 final class PeerLink {
     private static let heldQueriesMax = 65_536
-    /// By then a client has sent its query again.
+    /// How long a query is held at most. By then its client has sent it again.
     private static let holdMax = TimeAmount.seconds(1)
 
     let peer: NodeID
@@ -25,9 +25,9 @@ final class PeerLink {
     private var batch: DatagramBatch
     private let datagramByteCountMax: Int
     private let address: PeerName
-    /// The address that has accepted a connection, where a name has several.
+    /// The address that accepted the connection, since a name may have several.
     private var connectedAddress: SocketAddress?
-    /// Whether this machine's routes or firewall let no datagram out to the peer. This is logged once.
+    /// Whether this machine's routes or firewall block datagrams to the peer. This is logged once.
     private var isRefused = false
     /// Nil if nothing is encrypted.
     private let encryption: Encryption?
@@ -38,7 +38,8 @@ final class PeerLink {
     var onClosed: (NodeID) -> Void = { _ in }
     var onRemoved: (NodeID, UInt64) -> Void = { _, _ in }
     private var isConnectionNew = false
-    /// Queries wait for the peer's hello. Version 3 names no connections, so the peer would keep the reads of all clients in one order.
+    /// Queries that wait for the peer's hello. Wire version 3 does not identify client connections, so the peer would put the reads of all
+    /// clients into one order.
     private var heldQueries: [(message: ServiceMessage, shard: ShardID, since: NIODeadline)] = []
 
     private var messagesSentByDatagram: UInt64 = 0
@@ -66,10 +67,10 @@ final class PeerLink {
             delegate: self)
     }
 
-    /// Nil while no datagram can go there.
+    /// The address for datagrams to the peer. Nil while none can be sent.
     private var datagramAddress: SocketAddress? { maySendDatagrams ? connectedAddress ?? address.known.first : nil }
 
-    /// With encryption, the peer needs a key first. A peer that does not encrypt yet gets datagrams as they are.
+    /// With encryption, the peer needs a key first. A peer that does not encrypt yet gets unencrypted datagrams.
     private var maySendDatagrams: Bool {
         guard let encryption else { return true }
         return sealer.isReady || encryption.settings.acceptsPlain && connection?.isPlain == true
@@ -79,7 +80,7 @@ final class PeerLink {
 
     func stop() { connection?.stop() }
 
-    /// An older program ends the stream at a longer message.
+    /// The longest message for this peer. An older release closes the stream on a longer one.
     private var messageByteCountMax: Int {
         codec.supportedLevel(of: peer) >= .v3 ? limits.longMessageByteCountMax : limits.messageByteCountMax
     }
@@ -92,7 +93,7 @@ final class PeerLink {
         }
     }
 
-    /// Drops the message while the peer is not known to speak a version that has it.
+    /// Sends a node's shared heartbeat or its reply. Drops it while the peer is not known to speak a wire version that has it.
     func send(_ message: NodeMessage) {
         guard codec.version(for: peer) > WireVersion.first else { return }
         if reachability?.isReachable == true, datagramAddress != nil, batch.append(message) {
@@ -112,11 +113,11 @@ final class PeerLink {
         connection?.send(byteCountMax: messageByteCountMax) { $0.writeSection(body, shard: shard, version: $1) }
     }
 
-    /// Drops the message if the peer's program does not know it, or if many messages of replicas would have to wait behind it.
+    /// Sends a broadcast. Drops it if the peer's release does not know it, or if many replica messages would have to queue behind it.
     func send(_ message: Broadcast) {
         guard let connection, codec.supportedLevel(of: peer) >= .v2 else { return }
         if case .pubSub = message {
-            // The window of their origin bounds these packets.
+            // These packets are limited by the flow control window of their origin.
             guard codec.takesPubSubPackets(peer) else { return }
         } else if connection.queueByteCount >= limits.broadcastQueueByteCountMax {
             counts.value.queueDropped += 1
@@ -145,7 +146,8 @@ final class PeerLink {
         connection?.flush()
     }
 
-    /// Sends everything by stream at once, without waiting for missed echoes. This lasts until a probe is answered again.
+    /// Handles a datagram that this machine refused to send. Everything goes by stream immediately, without waiting for missed echoes,
+    /// until a probe is answered again.
     private func refused(_ error: Int32) {
         counts.value.sendErrors += 1
         reachability?.lost()
@@ -165,7 +167,7 @@ final class PeerLink {
         connection?.tick()
     }
 
-    /// Asks whether datagrams of the largest size get through. The probe leaves with the next `flush`.
+    /// Probes whether datagrams of the largest size get through. The probe is sent with the next `flush`.
     private func probe() {
         guard datagramAddress != nil, let number = reachability?.nextProbe() else { return }
         let hello = codec.hello
@@ -179,7 +181,7 @@ final class PeerLink {
     /// Notes that something valid, or a part of it, has arrived by stream or datagram.
     func heard(on way: LinkHealth.Way) { health.sign(on: way, at: .now()) }
 
-    /// Returns whether there were any to send.
+    /// Sends the held queries, and returns whether there were any.
     func sendHeldQueries() -> Bool {
         let held = exchange(&heldQueries, with: [])
         for query in held { send(query.message, shard: query.shard) }
@@ -197,8 +199,8 @@ final class PeerLink {
         switch message {
         case .greeting, .datagramKey, .removed: break
         case .probe(let number, _, _):
-            // The echo goes to the address in the cluster file, not to where the probe seems to come from. So a spoofed probe can't make this node
-            // send to other hosts.
+            // The echo goes to the address in the cluster file, not to where the probe seems to come from. So a spoofed probe can't make
+            // this node send to other hosts.
             if datagramAddress != nil { _ = batch.append(LinkMessage.echo(number: number)) }
         case .echo(let number):
             let isNews = reachability?.echoed(number, at: .now()) ?? false
@@ -239,7 +241,7 @@ extension PeerLink: PeerConnectionDelegate {
         counts.log("\(name): connected")
     }
 
-    /// A new key for this node's datagrams, if it is time for one. The probe that follows shows when the peer has it.
+    /// A new key for this node's datagrams, if one is due. The echo of the following probe confirms that the peer has it.
     func datagramKey(before probe: UInt64, isNew: Bool) -> DatagramKey? {
         let now = NIODeadline.now()
         guard reachability != nil, isNew || sealer.needsKey(at: now) else { return nil }
@@ -259,7 +261,7 @@ extension PeerLink: PeerConnectionDelegate {
 
     func connectionLost() {
         counts.log("\(name): connection lost")
-        // A proxy accepts connections to a dead peer, and a firewall may reset each one. Only a stream that has worked says anything.
+        // Report only a stream that has worked. A proxy accepts connections to a dead peer, and a firewall may reset each one.
         if !isConnectionNew { onClosed(peer) }
     }
 }

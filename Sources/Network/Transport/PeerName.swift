@@ -3,8 +3,8 @@ import DecreeSockets
 import NIOCore
 import Synchronization
 
-/// A peer's name, and the addresses that it resolves to. The name is looked up again for each attempt to connect, off the event loop and
-/// once at a time. If that takes long or fails, the last known addresses are used.
+/// A peer's host name, and the addresses that it resolves to. The name is resolved again for each connection attempt, off the event loop
+/// and one lookup at a time. If that is slow or fails, the last known addresses are used.
 final class PeerName {
     let address: Address
     private let isLiteral: Bool

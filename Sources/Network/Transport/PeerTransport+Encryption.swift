@@ -3,7 +3,7 @@ import DecreeSharding
 import NIOCore
 
 extension PeerTransport {
-    /// Nil if nothing is encrypted.
+    /// The handler that detects TLS on an accepted connection. Nil if encryption is off.
     func detector(for stream: StreamHandler) -> EncryptionDetector? {
         guard let encryption else { return nil }
         let shared = NIOLoopBound((transport: self, stream: stream), eventLoop: eventLoop)
@@ -21,7 +21,7 @@ extension PeerTransport {
         counts.drop(reason, "refused a connection from \(Self.name(of: stream.channel?.remoteAddress)): \(text)")
     }
 
-    /// Nil if the datagram is not accepted.
+    /// The frame in a datagram, decrypted if needed. Nil if the datagram is refused.
     func decrypted(_ datagram: ByteBuffer) -> ByteBuffer? {
         guard let encryption else { return datagram }
         guard SealedDatagram.isOne(datagram) else {

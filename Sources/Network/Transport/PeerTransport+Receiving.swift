@@ -32,7 +32,7 @@ extension PeerTransport: DatagramDelegate {
         }
     }
 
-    /// The codec also knows the nodes that have been removed.
+    /// The link to a sender. It may be nil although the codec accepted the frame, since the codec also knows removed nodes.
     private func link(from node: NodeID) -> PeerLink? { Int(node.rawValue) < links.count ? links[Int(node.rawValue)] : nil }
 
     func datagramErrorCaught() { counts.value.sendErrors += 1 }
@@ -77,7 +77,7 @@ extension PeerTransport: StreamDelegate {
 
     func stream(_ stream: StreamHandler, received frame: inout Frame) throws(WireError) {
         counts.value.framesReceived += 1
-        // A node of another cluster must not be told that it has been removed either.
+        // Check the sender first, so that a node of another cluster is not told that it has been removed.
         if removed[frame.sender] == nil || !removedNodesHaveFormerIdentity { try codec.checkSender(of: frame) }
         guard let link = link(from: frame.sender) else {
             if let epoch = removed[frame.sender] { send(.removed(epoch: epoch), to: frame.sender, on: stream) }
@@ -125,7 +125,7 @@ extension PeerTransport: StreamDelegate {
     func stream(_ stream: StreamHandler, read byteCount: Int) {
         counts.value.streamBytesReceived += UInt64(byteCount)
         stream.owesEcho = true
-        // A long frame on a slow link arrives in many parts, and each is a sign of life.
+        // A long frame on a slow link arrives in many parts, and each shows that the peer is alive.
         if let sender = stream.sender { links[Int(sender.rawValue)]?.heard(on: .streamIn) }
     }
 
@@ -149,7 +149,7 @@ extension PeerTransport: StreamDelegate {
         channel.writeAndFlush(buffer, promise: nil)
     }
 
-    /// Runs once in each probe interval.
+    /// Sends pending echoes, and closes silent connections. Runs once in each probe interval.
     func reviewInboundConnections() {
         for stream in inbound.values {
             // The next probe may be far behind in a full stream. The repeated echo tells the peer that its bytes arrive.

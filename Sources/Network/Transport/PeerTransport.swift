@@ -23,9 +23,9 @@ package struct TransportHandlers {
     package let onClosed: (NodeID) -> Void
     /// A peer's map of this epoch says that this node has been removed.
     package let onRemoved: (NodeID, _ epoch: UInt64) -> Void
-    /// Comes each time that the caller dials. Its connection is closed.
+    /// Called each time that an unknown node dials this one. Its connection is closed.
     package let onUnknownCaller: (UnknownCaller) -> Void
-    /// Takes one line. Lines that unknown senders can cause come at a bounded rate.
+    /// Logs one line. Lines that unknown senders can cause are rate-limited.
     package let log: (String) -> Void
 
     package init(
@@ -49,10 +49,11 @@ package struct TransportHandlers {
     }
 }
 
-/// Connects one node with its peers. A datagram socket carries messages that are small and may be lost. A stream to each peer carries what
-/// is large or must keep its order. It carries everything where datagrams do not get through.
+/// Connects one node with its peers. A datagram socket carries messages that are small and may be lost. A stream to each peer carries those
+/// that are large or must stay in order, and all messages if datagrams do not get through.
 ///
-/// Confined to its event loop, which makes it, calls it, and is called by it. The messages of one event loop iteration are sent together.
+/// Confined to its event loop, on which it is created and called, and calls its handlers. The messages of one event loop iteration are sent
+/// together.
 package final class PeerTransport: NetworkPort {
     let limits: TransportLimits
     let handlers: TransportHandlers
@@ -64,7 +65,7 @@ package final class PeerTransport: NetworkPort {
     let eventLoop: any EventLoop
     private let usesDatagrams: Bool
     let encryption: Encryption?
-    /// By node id, as in the cluster file.
+    /// The nodes' names in the cluster file, indexed by node id.
     private(set) var names: [String] = []
 
     /// By node id; nil at 0 and for this node.
@@ -129,8 +130,8 @@ package final class PeerTransport: NetworkPort {
         }
     }
 
-    /// Every hello names the map's epoch. The nodes that the map has removed are told when they connect. `haveFormerIdentity` says
-    /// that a recovery has left them behind, and has given the cluster a new identity.
+    /// Sets the map's epoch, which every hello carries, and the nodes that the map has removed, which are told so when they connect.
+    /// `haveFormerIdentity` is true if a recovery left them behind, and gave the cluster a new identity.
     package func useRemoved(_ nodes: [NodeID: String], epoch: UInt64, haveFormerIdentity: Bool) {
         removedNodesHaveFormerIdentity = haveFormerIdentity
         codec.mapEpoch = epoch
@@ -152,15 +153,15 @@ package final class PeerTransport: NetworkPort {
         set { codec.mapIdentity = newValue }
     }
 
-    /// In the cluster file's order.
+    /// The status of each peer, in the cluster file's order.
     package func status() -> [PeerStatus] { links.compactMap { $0?.status } }
 
-    /// Those that have sent something within this time, and with which commands and answers get through.
+    /// The peers that have sent something within `limit`, and have working streams in both directions.
     package func peers(heardWithin limit: TimeAmount) -> Set<NodeID> {
         Set(links.compactMap { $0.flatMap { $0.isHeard(at: .now(), within: limit) ? $0.peer : nil } })
     }
 
-    /// By the peers' latest hellos. Level 1 does not count, since a peer that has sent none has it too.
+    /// Whether a peer's latest hello has a feature level below `level`. Level 1 is ignored, since a peer without a hello has it too.
     package func hasPeer(below level: FeatureLevel) -> Bool {
         links.compactMap { $0?.peer }.map { codec.supportedLevel(of: $0) }.contains { $0 > .v1 && $0 < level }
     }
@@ -194,7 +195,7 @@ package final class PeerTransport: NetworkPort {
         requestFlush()
     }
 
-    /// Sends what has been gathered. This happens by itself at the end of the event loop iteration.
+    /// Sends the batched messages. This runs automatically at the end of the event loop iteration.
     package func flush() {
         guard isFlushRequested else { return }
         isFlushRequested = false
@@ -207,7 +208,7 @@ package final class PeerTransport: NetworkPort {
         eventLoop.assumeIsolated().execute { self.flush() }
     }
 
-    /// A write that fails reads its stream and closes it at once. The replica that flushes must not be entered again.
+    /// Calls a handler in a later task. A failed write reads and closes its stream inline, and must not re-enter the flushing replica.
     private func reportLater(_ report: @escaping (TransportHandlers) -> Void) {
         guard !isStopped else { return }
         eventLoop.assumeIsolated().execute { if !self.isStopped { report(self.handlers) } }
@@ -238,7 +239,8 @@ package final class PeerTransport: NetworkPort {
         return promise.futureResult
     }
 
-    /// Listens at another address, and keeps the connections. After a failure it listens nowhere. The next tick opens the datagram socket.
+    /// Listens at another address, and keeps the open connections. After a failure it does not listen at all. The next tick opens the
+    /// datagram socket.
     package func move(to next: Address) -> EventLoopFuture<Void> {
         let channels = listeners + [datagramSocket].compactMap { $0 }
         address = next
@@ -307,8 +309,8 @@ package final class PeerTransport: NetworkPort {
     }
 
     private func bindDatagrams() -> EventLoopFuture<any Channel> {
-        // Binds to the first of several addresses. Peers prefer it too, and one that does not is reached by TCP. It is an address and not a
-        // name, so it needs no look-up.
+        // Bind to the first of several addresses. Peers prefer it too, and one that does not is reached by TCP. It is already resolved, so
+        // it needs no lookup.
         guard let address = listeners.first?.localAddress else { return eventLoop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         return DatagramSocket.bind(to: address, eventLoop: eventLoop) { DatagramHandler(delegate: bound.value) }
@@ -352,7 +354,7 @@ package final class PeerTransport: NetworkPort {
         handlers.onStreamsChanged(nodes)
     }
 
-    /// The kernel may take the socket away, for example when a network goes down. Until it is back, everything goes by TCP.
+    /// Reopens a datagram socket that the kernel has closed, for example when a network went down. Meanwhile everything goes by TCP.
     private func reopenDatagramSocket() {
         bindDatagrams().assumeIsolated().whenSuccess { channel in
             guard !self.isStopped, self.datagramSocket == nil else { return channel.close(promise: nil) }

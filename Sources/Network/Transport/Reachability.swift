@@ -2,7 +2,7 @@ import NIOCore
 
 /// Whether datagrams reach a peer and come back, judged by probes and their echoes.
 struct Reachability {
-    /// Echoes of older probes say nothing about the present.
+    /// How many of the latest probes count. Echoes of older ones are too stale to prove reachability.
     private static let probesKept: UInt64 = 4
 
     private var lastProbe: UInt64

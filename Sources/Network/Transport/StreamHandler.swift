@@ -16,11 +16,11 @@ protocol StreamDelegate: AnyObject {
 final class StreamHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    /// Held until the channel lets go of this handler.
+    /// Retained until the channel releases this handler.
     private let delegate: any StreamDelegate
     private var assembler: FrameAssembler
     private(set) var channel: (any Channel)?
-    /// The time without a valid frame. Its owner adds to it, and counts only time in which this node listened.
+    /// The time since the last valid frame. The owner adds to it, and counts only time in which this node was running.
     var silence = TimeAmount.zero
     private(set) var hasValidFrame = false
     /// The node that its valid frames come from.
@@ -39,7 +39,7 @@ final class StreamHandler: ChannelInboundHandler {
         self.assembler = assembler
     }
 
-    /// Begins with the frame whose header has been refused, if there is one.
+    /// The buffered bytes that are not consumed yet. If a frame's header was refused, they begin with that frame.
     var unread: ByteBuffer { assembler.pending }
 
     func close() { channel?.close(promise: nil) }

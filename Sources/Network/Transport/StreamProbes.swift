@@ -1,9 +1,9 @@
-/// Numbers the probes on one stream, and tells their echoes.
+/// Numbers the probes on one stream, and recognizes their echoes.
 package struct StreamProbes {
     private let first: UInt64
     package private(set) var last: UInt64
 
-    /// The numbers go on from those of the stream before, since keys for datagrams are confirmed by them.
+    /// The numbers continue from the previous stream's, since they also confirm datagram keys.
     package init(after number: UInt64) {
         first = number &+ 1
         last = number
@@ -14,6 +14,7 @@ package struct StreamProbes {
         return last
     }
 
-    /// An echo of any probe shows that the peer reads. On a thin link, probes wait for seconds behind the data.
+    /// Whether an echo answers any probe of this stream. Even an old one shows that the peer reads: on a narrow link, probes wait for
+    /// seconds behind data.
     package func provesLiveness(echo number: UInt64) -> Bool { last &- number <= last &- first }
 }

@@ -2,13 +2,13 @@ import DecreePaxos
 import DecreeWire
 import NIOCore
 
-/// Frames that wait for one peer's stream: those of this event loop iteration, or all until there is a connection.
+/// The frames queued for one peer's stream: those of this event loop iteration, or all of them while there is no connection.
 struct StreamQueue {
     private let codec: FrameCodec
     private let peer: NodeID
     private let limits: TransportLimits
     private var buffer = ByteBuffer()
-    /// Whether `buffer` has been handed over. It is cleared only when it is needed again, once the socket no longer uses its memory.
+    /// Whether `buffer` has been sent. It is cleared only when it is needed again, by which time the socket no longer uses its memory.
     private var isSent = false
     private var openFrame: FrameCodec.OpenFrame?
     private var frameCount: UInt64 = 0
@@ -30,7 +30,7 @@ struct StreamQueue {
         return true
     }
 
-    /// Does not count as a message, because the counters are about replicas and clients.
+    /// Appends a link message. It is not added to `messageCount`, which counts only messages of replicas and clients.
     mutating func append(_ message: LinkMessage) {
         _ = place(byteCountMax: limits.messageByteCountMax) { buffer, _ in buffer.writeSection(message) }
     }
@@ -51,7 +51,7 @@ struct StreamQueue {
         return true
     }
 
-    /// Returns all frames. The caller sends them, since a write that fails calls back at once.
+    /// Removes and returns all frames. The caller sends them afterwards, since a failed write calls back inline.
     mutating func drain() -> (frames: UInt64, bytes: ByteBuffer) {
         close()
         let drained = (frames: frameCount, bytes: buffer)
@@ -61,7 +61,7 @@ struct StreamQueue {
         return drained
     }
 
-    /// Forgets everything, and returns how many messages there were.
+    /// Drops all queued messages, and returns how many there were.
     mutating func discard() -> UInt64 {
         defer {
             openFrame = nil
@@ -80,7 +80,7 @@ struct StreamQueue {
     }
 
     private mutating func clear() {
-        // Memory of an ordinary size is used again. That of a burst is freed.
+        // Reuse a buffer of ordinary size, and free one that a burst has grown.
         if buffer.capacity <= 2 * limits.frameByteCountAim { buffer.clear() } else { buffer = ByteBuffer() }
         isSent = false
     }

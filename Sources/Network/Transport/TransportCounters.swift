@@ -12,9 +12,9 @@ package struct TransportCounters: Hashable, Sendable {
     package var framesReceived: UInt64 = 0
     package var streamBytesSent: UInt64 = 0
     package var streamBytesReceived: UInt64 = 0
-    /// What arrived and was refused.
+    /// How many received datagrams, frames and connections were refused, by reason.
     package var dropped: [DropReason: UInt64] = [:]
-    /// Messages that found a peer's queue full, or waited in it when the peer could not be reached. A datagram counts as one message.
+    /// Messages dropped because a peer's queue was full, or the peer could not be reached. A datagram counts as one message.
     package var queueDropped: UInt64 = 0
     /// Messages that are longer than `TransportLimits.messageByteCountMax`.
     package var oversizeDropped: UInt64 = 0
@@ -31,11 +31,11 @@ package enum DropReason: String, Hashable, Sendable, CaseIterable {
     case notOurs, version, flags, foreignCluster, unknownSender, misnamedSender, noHello, misaddressed, tooLarge, truncated, checksum,
         malformed
     case tooManyConnections, silentConnection
-    /// It is not encrypted, and has to be.
+    /// The data is not encrypted, although encryption is required.
     case plain
     /// The certificate is from another authority or for another node, or has expired.
     case certificate
-    /// Datagrams whose key is unknown, which were changed, or which have come before.
+    /// Encrypted datagrams that have an unknown key, were altered, or were received before.
     case unknownKey, forged, replayed
 
     init(_ error: WireError) {
@@ -64,7 +64,7 @@ package struct PeerStatus: Hashable, Sendable {
         case udp
         /// Everything goes by TCP.
         case tcp
-        /// Neither is answered.
+        /// The peer answers on neither.
         case down
     }
 
@@ -81,6 +81,6 @@ package struct PeerStatus: Hashable, Sendable {
     package let version: UInt8
     /// False if the cluster file says TCP only.
     package let usesDatagrams: Bool
-    /// What has got through lately, whatever `path` is in use.
+    /// The protocols and directions that have worked recently, whichever `path` is in use.
     package let ways: Set<LinkHealth.Way>
 }

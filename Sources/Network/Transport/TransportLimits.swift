@@ -8,15 +8,16 @@ package struct TransportLimits: Sendable {
     package var frameByteCountMax = 66 << 20
     /// The most bytes in one message. A longer one is dropped and counted.
     package var messageByteCountMax = 16 << 20
-    /// The same from release 0.3.0 on. It has room for a value of the greatest length.
+    /// The limit on a message from release 0.3.0 on. It fits a value of the maximum length.
     package var longMessageByteCountMax: Int = 65 << 20
-    /// A frame on a stream is closed once it has this many bytes, so that its receiver can begin.
+    /// A frame on a stream is ended once it has this many bytes, so that its receiver can start processing it.
     package var frameByteCountAim = 256 << 10
-    /// The most bytes that wait for one peer's stream: heartbeats find room behind two messages of the greatest length. Further messages are dropped and counted.
+    /// The most bytes queued for one peer's stream. Heartbeats still fit behind two messages of the maximum length. Further messages are
+    /// dropped and counted.
     package var queueByteCountMax = 144 << 20
-    /// While as many bytes wait for a peer's stream, broadcasts other than Pub/Sub packets are dropped and counted.
+    /// While this many bytes are queued for a peer's stream, broadcasts other than Pub/Sub packets are dropped and counted.
     package var broadcastQueueByteCountMax = 16 << 20
-    /// The most connections that others have dialled. A further one is closed at once.
+    /// The most inbound connections. A further one is closed immediately.
     package var inboundConnectionsMax = 256
     /// A new connection is closed if it sends no valid frame within this time.
     package var firstFrameTimeout = TimeAmount.seconds(10)
@@ -24,7 +25,7 @@ package struct TransportLimits: Sendable {
     package var inboundSilenceMax = TimeAmount.seconds(30)
 
     package var probeInterval = TimeAmount.milliseconds(500)
-    /// How long datagrams are trusted after the last echo. A stream without a sign of life for longer counts as missing.
+    /// How long datagrams count as working after the last echo. A stream that is inactive for longer counts as missing.
     package var reachableFor = TimeAmount.seconds(2)
     /// A stream is closed and dialled again if its peer neither echoes nor accepts bytes for this long.
     package var streamSilenceMax = TimeAmount.seconds(5)

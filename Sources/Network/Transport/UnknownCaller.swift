@@ -1,6 +1,6 @@
 package import DecreePaxos
 
-/// A node that takes this one for its peer, and that this node's cluster file does not have. Both files have the same name and shards.
+/// A node that dials this one as its peer, but is not in this node's cluster file. Both files have the same cluster name and shards.
 package struct UnknownCaller: Hashable, Sendable {
     package let node: NodeID
     package let host: String

@@ -7,8 +7,7 @@ struct BodyReader {
     private var bytes: ByteBuffer
     /// The frame's version. In a newer one, a message may have more fields.
     let version: UInt8
-    /// What the sender's program supported when it last said hello. Another program may run there by now, so this is only for uses in which
-    /// that does no harm.
+    /// The feature level in the sender's last hello. The sender may run another release by now, so use this only where that does no harm.
     let senderLevel: FeatureLevel
 
     /// Larger slots, rounds, instants and durations are refused. The core adds to them, and must not overflow.
@@ -56,7 +55,7 @@ struct BodyReader {
         return count
     }
 
-    /// A count, and then as many items. `read` also gets the item before, to check their order.
+    /// Reads a count, and then that many items. `read` also gets the previous item, to check their order.
     mutating func list<Item>(itemSize: Int, _ read: (inout BodyReader, _ previous: Item?) throws(WireError) -> Item) throws(WireError)
         -> [Item]
     {
@@ -67,7 +66,7 @@ struct BodyReader {
         return items
     }
 
-    /// A length, and then as many bytes.
+    /// Reads a length, and then that many bytes.
     mutating func byteString() throws(WireError) -> [UInt8] {
         let length = Int(try integer(as: UInt32.self))
         guard let read = bytes.readBytes(length: length) else { throw .truncated }

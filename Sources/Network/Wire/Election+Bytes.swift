@@ -104,7 +104,7 @@ extension Rejection: WireCoded {
     }
 }
 
-/// Safety rests on the holders, so frames of every version carry them. Only a group of feature level 4 has any.
+/// Safety depends on `holders`, so frames of every version carry them. A group has holders only from feature level 4 on.
 extension Handover: WireCoded {
     func write(to bytes: inout ByteBuffer) {
         ballot.write(to: &bytes)

@@ -1,7 +1,7 @@
 import DecreePaxos
 import NIOCore
 
-/// The section kinds of messages between replicas. These numbers are the wire format, so none may ever get another meaning.
+/// The section kinds of messages between replicas. These numbers are part of the wire format, so they must never be reused.
 enum ReplicaKind: UInt8 {
     case introduction = 1
     case preVote = 2
@@ -107,7 +107,7 @@ extension Message {
 }
 
 extension Message {
-    /// About how many bytes the message's entries take. It shows which messages can't fit into a datagram, without writing them.
+    /// The approximate size of the message's entries. It shows, without encoding the message, that it can't fit into a datagram.
     package var entryByteCount: Int {
         switch self {
         case .accept(let accept): accept.entries.reduce(0) { $0 + $1.byteCount }

@@ -18,7 +18,7 @@ package struct Frame {
         self.senderLevel = senderLevel
     }
 
-    /// Nil at the end. After an error, nothing more can be read from this frame.
+    /// Decodes the next section, or returns nil at the end. After an error, nothing more can be read from this frame.
     package mutating func nextSection() throws(WireError) -> Section? {
         guard sections.readableBytes > 0 else { return nil }
         guard

@@ -4,16 +4,16 @@ package import DecreePaxos
 package import DecreeSharding
 package import NIOCore
 
-/// Writes one node's frames. Of the frames that reach this node, it accepts those that are addressed to it and come from a node that it knows.
+/// Encodes and decodes one node's frames. It accepts only frames that are addressed to this node, and come from a known node.
 ///
-/// It writes to each peer in version 3 until the peer has said that it knows a newer one, and again after each reconnect. In a newer
-/// version it accepts messages only from peers that have said hello to this process. Only then is it known that both have the same shards.
+/// It writes to each peer in version 3 until the peer has announced a newer one, and again after each reconnect. In a newer version it
+/// accepts messages only from peers that have sent a hello to this process, since only the hello shows that both have the same shards.
 /// Confined to its owner's thread.
 package final class FrameCodec {
     package let node: NodeID
     /// A checksum of the cluster's name and shards.
     private let shards: UInt64
-    /// A hash of each node's name, by the node's number from 1. 0 if there is no node.
+    /// A hash of each node's name, indexed by node id. 0 for an unused id.
     private var names: [UInt32] = []
     private let newestVersion: UInt8
     private let supportedLevel: FeatureLevel
@@ -31,12 +31,12 @@ package final class FrameCodec {
         /// False until the peer's first probe, and again after each reconnect.
         var isVersionKnown = false
         var hasSaidHello = false
-        /// What the peer's program supported when it last said hello. Its next program may be another.
+        /// The feature level in the peer's last hello. The peer may run another release after a restart.
         var supportedLevel = FeatureLevel.v1
         var mapEpoch: UInt64 = 0
     }
 
-    /// Lower numbers than the newest simulate an older program.
+    /// Pass a lower `newestVersion` or `supportedLevel` to simulate an older release.
     package init(
         cluster: ClusterDescription, node: NodeID, newestVersion: UInt8 = WireVersion.newest, supportedLevel: FeatureLevel = .newest
     ) {
@@ -49,7 +49,7 @@ package final class FrameCodec {
         addNodes(of: cluster)
     }
 
-    /// A node keeps its number and its name for good.
+    /// Registers the cluster's nodes. A node's number and name never change.
     package func addNodes(of cluster: ClusterDescription) { for node in cluster.nodes { add(node.id, named: node.name) } }
 
     package func add(_ node: NodeID, named name: String) {
@@ -62,7 +62,7 @@ package final class FrameCodec {
 
     // MARK: Versions
 
-    /// What this node says of itself in each probe. Nil from a program that knows only one version.
+    /// This node's hello, which each probe carries. Nil when simulating a release that knows only one wire version.
     package var hello: Hello? {
         guard newestVersion > WireVersion.first else { return nil }
         return Hello(
@@ -81,8 +81,8 @@ package final class FrameCodec {
             supportedLevel: hello.supportedLevel, mapEpoch: hello.mapEpoch)
     }
 
-    /// Throws if the frame has a hello that `heard` would refuse. A header of version 3 does not tell two clusters with the same name
-    /// and shards apart, so a receiver asks this before it takes the frame for one of its peer.
+    /// Throws if the frame has a hello that `heard` would refuse. A version 3 header does not distinguish two clusters with the same name
+    /// and shards, so a receiver calls this before it attributes the frame to a peer.
     package func checkSender(of frame: Frame) throws(WireError) {
         if let hello = try frame.peekHello() { try check(hello, from: frame.sender) }
     }
@@ -92,21 +92,21 @@ package final class FrameCodec {
         guard hello.name == names[Int(peer.rawValue)] else { throw .misnamedSender(peer) }
     }
 
-    /// Goes back to version 3 until the peer says hello again, since it may run another program by now. What it sends is accepted as before.
+    /// Goes back to writing version 3 until the peer's next hello, since it may now run another release. Its frames are still accepted.
     package func reconnects(to peer: NodeID) {
         peers[Int(peer.rawValue)].version = WireVersion.first
         peers[Int(peer.rawValue)].isVersionKnown = false
     }
 
-    /// Whether `version(for:)` is the newest that both speak, and not only the one that every release speaks.
+    /// Whether the version has been negotiated, so that `version(for:)` is the newest that both speak, and not just the initial one.
     package func knowsVersion(of peer: NodeID) -> Bool { peers[Int(peer.rawValue)].isVersionKnown }
 
     package func version(for peer: NodeID) -> UInt8 { peers[Int(peer.rawValue)].version }
 
-    /// What the peer's program can do, as far as it has said so to this process.
+    /// The feature level that the peer has reported to this process.
     package func supportedLevel(of peer: NodeID) -> FeatureLevel { peers[Int(peer.rawValue)].supportedLevel }
 
-    /// That of the peer's last hello.
+    /// The map epoch in the peer's last hello.
     package func mapEpoch(of peer: NodeID) -> UInt64 { peers[Int(peer.rawValue)].mapEpoch }
 
     /// Whether the peer's running process is known to read Pub/Sub packets.
@@ -115,10 +115,10 @@ package final class FrameCodec {
     /// Whether the peer's last hello was from a release that has Pub/Sub, but not its packets.
     package func needsPlainPublications(_ peer: NodeID) -> Bool { (FeatureLevel.v2..<FeatureLevel.v4).contains(supportedLevel(of: peer)) }
 
-    /// Whether an identity is this cluster's, as far as is known. One of the two nodes may not know of the cluster's bootstrap yet.
+    /// Whether an identity may be this cluster's. Either identity is 0 while its node does not know of the cluster's bootstrap yet.
     private func isOwn(_ identity: UInt64) -> Bool { identity == 0 || clusterIdentity == 0 || identity == clusterIdentity }
 
-    /// A cluster can begin a new map, so the maps count only where the clusters' identities can't be compared.
+    /// Whether the hello is of another map. A cluster can start a new map, so this counts only if cluster identities can't be compared.
     private func hasForeignMap(_ hello: Hello) -> Bool {
         guard hello.cluster == 0 || clusterIdentity == 0 else { return false }
         return hello.mapIdentity != 0 && mapIdentity != 0 && hello.mapIdentity != mapIdentity
@@ -182,8 +182,8 @@ package final class FrameCodec {
         return Frame(header, sections: sections, senderLevel: place < peers.count ? peers[place].supportedLevel : .v1)
     }
 
-    /// The hello in the frame that the buffer begins with, if it is from a further node of a cluster with this one's name and shards, and
-    /// is meant for this node. `header` refuses such a frame.
+    /// The hello in the buffer's first frame, if that frame is addressed to this node, and comes from an unknown node of a cluster with the
+    /// same name and shards. `header` refuses such a frame.
     package func helloOfUnknownSender(in buffer: ByteBuffer) -> Hello? {
         var buffer: ByteBuffer = buffer
         guard let header = try? FrameHeader(peeking: buffer, newestVersion: newestVersion), header.receiver == node,
@@ -193,12 +193,12 @@ package final class FrameCodec {
         return hello
     }
 
-    /// Checks that this node may accept the frame's messages from replicas and clients. It always accepts those from transports.
+    /// Throws unless this node may accept the frame's messages from replicas and clients. Link messages are always accepted.
     package func checkHello(before frame: Frame) throws(WireError) {
         guard frame.version == WireVersion.first || peers[Int(frame.sender.rawValue)].hasSaidHello else { throw .noHello(frame.sender) }
     }
 
-    /// A datagram holds one frame, and nothing else.
+    /// Decodes a datagram, which holds exactly one frame.
     package func frame(datagram: ByteBuffer) throws(WireError) -> Frame {
         var buffer = datagram
         let header = try header(of: buffer, frameByteCountMax: .max)

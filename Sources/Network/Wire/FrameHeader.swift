@@ -5,14 +5,14 @@ import NIOCore
 package enum WireVersion {
     /// Every release speaks this version, and every connection begins with it.
     package static let first: UInt8 = 3
-    /// Heartbeat replies have the sync time. The header is that of version 4.
+    /// The first version whose heartbeat replies have the sync time. Its header is that of version 4.
     static let syncTimes: UInt8 = 5
-    /// Heartbeats have the horizon, and queries name their connection.
+    /// The first version whose heartbeats have the horizon, and whose queries identify their connection.
     static let horizons: UInt8 = 5
     package static let newest: UInt8 = syncTimes
 }
 
-/// The header of every frame, the same in a datagram and on a stream. Numbers are little-endian. Magic and version never change their places:
+/// The header of every frame, the same in a datagram and on a stream. Numbers are little-endian. Magic and version never move:
 ///
 ///     version 3                                          version 4
 ///     offset  size                                       offset  size

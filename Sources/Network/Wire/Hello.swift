@@ -1,7 +1,7 @@
 package import DecreePaxos
 import NIOCore
 
-/// What a node says of itself in each probe, after the probe's number. A node of release 0.1.0 sends zeros there, and skips whatever it
+/// A node's self-description, which follows the number in each probe. A node of release 0.1.0 sends zeros there, and skips whatever it
 /// receives there. Later versions may add fields after these.
 ///
 ///     newest version u8 (never 0), supported feature level u16, identity of the cluster u64 (0: not known yet),
@@ -43,7 +43,7 @@ package struct Hello: Hashable, Sendable {
         if mapIdentity != 0 { bytes.writeLittle(mapIdentity) }
     }
 
-    /// Nil if the sender knows of no other version.
+    /// Decodes a hello. Returns nil if there is none, because the sender knows only the first wire version.
     static func read(from reader: inout BodyReader) throws(WireError) -> Hello? {
         guard reader.remaining >= byteCountMin else { return nil }
         let version: UInt8 = try reader.integer()

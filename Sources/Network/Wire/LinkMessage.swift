@@ -2,22 +2,22 @@ import NIOCore
 
 /// What the transports of two nodes send each other about the link between them.
 ///
-///     greeting   nothing: the first frame of a connection, so that its receiver identifies the sender at once
+///     greeting   nothing: the first frame of a connection, so that its receiver identifies the sender immediately
 ///     probe      number u64, a `Hello` or nothing, then zeros to the section's end
 ///     echo       number u64: that of the probe
 ///     key        number u32, 32 bytes: encrypts the sender's datagrams from now on. Only on encrypted streams
-///     removed    epoch u64: the sender's map of this epoch says that the receiver has been removed. It answers a connection, which then ends
+///     removed    epoch u64: the sender's map of this epoch has removed the receiver. Sent on an inbound connection, which then ends
 package enum LinkMessage: Hashable, Sendable {
     case greeting
-    /// Asks for an echo. In a datagram, the padding brings it to the largest size. So an echo shows that such datagrams get through.
+    /// Asks for an echo. In a datagram it is padded to the maximum size, so an echo shows that datagrams of that size get through.
     case probe(number: UInt64, hello: Hello?, padding: Int)
     case echo(number: UInt64)
     case datagramKey(number: UInt32, bytes: [UInt8])
     case removed(epoch: UInt64)
 }
 
-/// The section kinds of messages between transports. The section's shard is 0. These numbers are the wire format, so none may ever get
-/// another meaning.
+/// The section kinds of messages between transports. The section's shard is 0. These numbers are part of the wire format, so they must
+/// never be reused.
 enum LinkKind: UInt8 {
     case greeting = 64
     case probe = 65

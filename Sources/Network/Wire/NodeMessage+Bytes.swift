@@ -6,8 +6,8 @@ import NIOCore
 ///     heartbeat   sent at, lease, optional answered probe, groups; only if the receiver holds read leases: their length, and their groups
 ///     reply       sent at, probe, groups
 ///
-/// A time is a process u64 and an instant. Groups are a length u32, and bytes with one bit for each. These numbers are the wire format too,
-/// so none may ever get another meaning.
+/// A time is a process u64 and an instant. A set of groups is a length u32, and bytes with one bit for each group. The kinds' numbers are
+/// part of the wire format, so they must never be reused.
 enum NodeKind: UInt8 {
     case heartbeat = 80
     case reply = 81

@@ -68,7 +68,7 @@ extension Heartbeat {
         sentAt.write(to: &bytes)
         lease.write(to: &bytes)
         lastAcknowledged.write(to: &bytes)
-        // Without the horizon, the receiver would take its table for fresher than it is.
+        // Without the horizon, the receiver would consider its table fresher than it is.
         let probe: Instant? = version >= WireVersion.horizons || horizon == chosenUpTo ? answeredProbe : nil
         probe.writeOptional(to: &bytes)
         guard version > WireVersion.first else { return }

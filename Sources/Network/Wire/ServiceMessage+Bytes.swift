@@ -8,7 +8,7 @@ import NIOCore
 ///
 ///     propose       session u64, sequence u64, previous u64, length u32, command (the byte form of `SessionCommand`)
 ///     outcome       session u64, sequence u64, then the byte form of `Outcome` to the section's end
-///     refused       session u64, sequence u64, reason u8 (1 not leader, 2 busy, 3 disk full), and for 1: leader node u16, 0 if none is known
+///     refused       session u64, sequence u64, reason u8 (1 not leader, 2 busy, 3 disk full), and for 1: leader u16, 0 if unknown
 ///     waiting       session u64, sequence u64; like level, it exists from version 5 on
 ///     level         the feature level u16
 ///     query         token u64, from version 5 on an optional connection u64, then the byte form of `Query` to the section's end
@@ -16,7 +16,7 @@ import NIOCore
 ///     queryRefused  token u64, then as in refused
 ///     snapshotWanted       at least u64, slot u64, offset u64, and from version 4 on the feature level that the sender supports u16
 ///     logStartWanted       the same from a witness; it exists from version 4 on
-///     snapshotChunk        slot u64, bytes of the whole u64, hash of the whole u64, offset u64, then the piece to the section's end
+///     snapshotChunk        slot u64, bytes of the whole u64, hash of the whole u64, offset u64, then the chunk to the section's end
 ///     snapshotUnavailable, snapshotInProgress   nothing
 ///     tableHash            slot u64, hash u64, and from version 4 on whether the table is a copy u8
 ///     rowsHashWanted       slot u64; like rowsHash, it exists from version 4 on
@@ -25,7 +25,7 @@ import NIOCore
 ///     noReplica, leads, changesWanted   nothing; like changes, they exist from version 4 on
 ///     changes              number u64, then nothing if any key may have changed, or the byte form of `KeyChanges` to the section's end
 ///
-/// These numbers are the wire format too, so none may ever get another meaning.
+/// These numbers are part of the wire format, so they must never be reused.
 enum ServiceKind: UInt8 {
     case propose = 32
     case outcome = 33
@@ -149,8 +149,8 @@ extension ServiceMessage {
             let atLeast = try reader.number()
             let slot = try reader.number()
             let offset = try reader.number()
-            // Two new nodes also speak version 3 between a reconnect and the next hello, so the level is that of the last hello. An older
-            // program refuses the snapshot by itself.
+            // Even two new nodes speak version 3 between a reconnect and the next hello, so use the level of the last hello. An older
+            // release refuses the snapshot by itself.
             let level = reader.version > WireVersion.first ? try FeatureLevel(from: &reader) : reader.senderLevel
             self = .snapshotWanted(
                 SnapshotRequest(
@@ -203,7 +203,7 @@ extension Refusal: WireCoded {
 }
 
 extension BodyReader {
-    /// Decodes the remaining bytes, which have a byte form of their own.
+    /// Decodes the remaining bytes, which have an encoding of their own.
     fileprivate mutating func rest<Value>(_ name: String, _ decode: ([UInt8]) throws -> Value) throws(WireError) -> Value {
         do { return try decode(rest()) } catch { throw .malformed("\(name): \(error)") }
     }

@@ -8,9 +8,9 @@ package enum WireError: Error, Hashable, Sendable, CustomStringConvertible {
     /// A flag that this version does not know. It asks for authentication, which this node does not have.
     case flags(UInt8)
     case foreignCluster
-    /// The cluster file here has no such node, or it is this node itself.
+    /// The sender is not in this node's cluster file, or is this node itself.
     case unknownSender(NodeID)
-    /// In the cluster file here, a node with another name has that number.
+    /// This node's cluster file has another name for the sender's number.
     case misnamedSender(NodeID)
     /// The connection's certificate is that of another node.
     case uncertified(NodeID)

@@ -1,8 +1,8 @@
 import DecreePaxos
 import NIOCore
 
-// The parts that messages consist of: slot u64 · ballot = round u64, node u16 · instant and duration u64 (nanoseconds) · optional = u8 (0
-// or 1), then the value if that is 1 · acknowledgement = ballot, slot.
+// The encodings of the basic types in messages: slot u64 · ballot = round u64, node u16 · instant and duration u64 (nanoseconds) · optional
+// = u8 (0 or 1), then the value if that is 1 · acknowledgement = ballot, slot.
 
 extension Slot: WireCoded {
     func write(to bytes: inout ByteBuffer) { bytes.writeLittle(rawValue) }
@@ -27,7 +27,7 @@ extension Ballot: WireCoded {
     }
 }
 
-/// Version 3 does not carry the level. Its senders are assumed to support the first one.
+/// Wire version 3 does not carry the feature level. Its senders are assumed to support level 1.
 extension FeatureLevel {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         if version > WireVersion.first { bytes.writeLittle(rawValue) }
@@ -54,7 +54,7 @@ extension TimeSpan: WireCoded {
 }
 
 extension TimeSpan {
-    /// The receiver multiplies a lease, which must not overflow.
+    /// The longest lease that is accepted. The receiver multiplies a lease, which must not overflow.
     private static let leaseMax: TimeSpan = .milliseconds(3_600_000)
 
     init(leaseFrom reader: inout BodyReader) throws(WireError) {

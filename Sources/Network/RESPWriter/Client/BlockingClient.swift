@@ -7,7 +7,7 @@ package protocol BlockingStream {
     func receive() throws(ClientFailure) -> [UInt8]
 }
 
-/// A request that was sent before the failure may have taken effect.
+/// Why a client's call failed. A request that was sent before the failure may still have taken effect.
 package enum ClientFailure: Error, Hashable {
     case timedOut
     case closed
@@ -26,7 +26,7 @@ package final class BlockingClient<Stream: BlockingStream> {
         reader = ReplyReader(bulkBytesMax: replyBytesMax)
     }
 
-    /// An error reply is returned, not thrown. After a timeout, another call continues with the same reply.
+    /// Reads the next reply. An error reply is returned, not thrown. After a timeout, the next call continues with the same reply.
     package func reply() throws(ClientFailure) -> Reply {
         try wait { () throws(MalformedReply) -> Reply? in try reader.next() }
     }
