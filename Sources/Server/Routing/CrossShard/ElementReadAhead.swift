@@ -3,8 +3,8 @@ import DecreeReplica
 package import DecreeRows
 package import DecreeShardState
 
-/// Prefetches the neighbours of the collection elements that a command at the coordinator looks up, so that not every look-up costs a round
-/// trip. The more cache misses the command has in a collection, the more neighbours are fetched.
+/// Prefetches the neighbours of the collection elements that a command at the coordinator looks up, so that not every look-up costs a
+/// round trip. The more cache misses the command has in a collection, the more neighbours are fetched.
 package struct ElementReadAhead {
     /// Read-ahead in a collection begins only after this many cache misses. Most commands look up only a few elements, and should not pay
     /// for prefetching.
