@@ -14,7 +14,7 @@ package enum Catalog {
         EstimateSize(), PutRow(),
     ]
 
-    /// What hashes, sets and sorted sets have in common.
+    /// Operations shared by hashes, sets and sorted sets.
     private static let members: [any DataOperation] = [Count(), MemberScan(), RandomMembers(), GetMembers(), RemoveMembers()]
 
     private static let hashes: [any DataOperation] = [
@@ -55,7 +55,7 @@ package enum Catalog {
 
     package static let commands: [DataCommand] = otherCommands + operations.flatMap { type(of: $0).commands }
 
-    /// One value for each code.
+    /// One blank operation for each code.
     package static let variants: [any DataOperation] = operations.flatMap { $0.erasedVariants }
 
     private static let reads: [(any ReadOperation)?] = table { $0 as? any ReadOperation }

@@ -1,4 +1,4 @@
-/// The bytes that an answer may still take. A command spends them while it collects its answer, and so stops as soon as that can't be delivered.
+/// The bytes that an answer may still use. A command spends them as it builds its answer, so it stops as soon as that is too large to send.
 package struct AnswerBudget: Sendable {
     package static let unlimited = AnswerBudget(byteCount: .max)
 
@@ -12,7 +12,7 @@ package struct AnswerBudget: Sendable {
     }
 }
 
-/// A command has used up its `AnswerBudget`. A write may be half done, so it gets a budget only on staged rows.
+/// Thrown when a command exceeds its `AnswerBudget`. A write may be half done by then, so it gets a budget only on staged rows.
 package struct AnswerTooLarge: Error {
     package init() {}
 }

@@ -1,11 +1,11 @@
 package import DecreeRows
 
-/// Any write, as one reference. A write is copied, routed and measured dozens of times on its way, so its operands are visited once, here.
+/// A type-erased write. A write is copied, routed and measured dozens of times, so this visits its operands once and caches the results.
 package final class AnyWrite: Sendable {
     package let operation: any WriteOperation
     package let code: OperationCode
     package let routedKeys: CommandKeys
-    /// The size of the byte form, with the group's time if the entry has one.
+    /// The encoded size, including the group's time if the entry has one.
     package let byteCount: Int
     package let hasTTL: Bool
     package let hasKeyPatterns: Bool
@@ -29,7 +29,7 @@ package final class AnyWrite: Sendable {
 
     package var firstKey: Key { routedKeys.first ?? [] }
 
-    /// Does one step of the write. Returns nil if more have to follow.
+    /// Runs one step of the write. Returns nil if more steps are needed.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         progress.workLeft -= 2 * Work.lookUp + Work.write
         if let key = operation.changedHash, try !rows.leaveFewDueFields(of: key, &progress, slot: context.slot) { return nil }

@@ -1,4 +1,4 @@
-/// What `COMMAND` says of a command, and what arity checks and ACLs go by.
+/// A command's metadata. `COMMAND` reports it, and arity checks and ACLs use it.
 package struct CommandDescription: Sendable {
     package enum Flag: String, Sendable {
         case write, readonly, fast, admin, loading, stale, noscript, pubsub
@@ -14,7 +14,7 @@ package struct CommandDescription: Sendable {
         case noAsyncLoading = "no_async_loading"
     }
 
-    /// Categories of Redis's access control lists. Those that follow from a command's flags are not repeated for it.
+    /// Redis's ACL categories. A command does not list those that follow from its flags.
     package enum Category: String, Sendable, CaseIterable {
         case keyspace, read, write, set, sortedset, list, hash, string, bitmap, stream, pubsub, admin, fast, slow, blocking, dangerous
         case connection, transaction, scripting, hyperloglog, geo
@@ -67,7 +67,7 @@ package struct CommandDescription: Sendable {
     package let complexity: String
     package let summary: String
 
-    /// `categories` replaces those of the group. Those that follow from the flags are added.
+    /// `categories` overrides the group's default categories. Those that follow from the flags are added.
     package init(
         _ name: String, arity: Int, _ flags: [Flag], keys: KeyPositions, _ group: Group, categories: [Category]?, tips: [Tip],
         since: String, complexity: String, _ summary: String
@@ -83,7 +83,7 @@ package struct CommandDescription: Sendable {
         self.summary = summary
         var all = (categories ?? group.categories) + [flags.contains(.fast) ? .fast : .slow]
         if flags.contains(.write) { all.append(.write) }
-        // What a script reads is unknown.
+        // A read-only script command is not in `read`, since what the script reads is unknown.
         if flags.contains(.readonly), group != .scripting { all.append(.read) }
         if flags.contains(.admin) { all += [.admin, .dangerous] }
         self.categories = all

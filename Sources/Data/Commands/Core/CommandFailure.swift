@@ -5,9 +5,9 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case valueTooLarge = 3
     /// The session is unknown or has expired; this attempt was not applied.
     case noSession = 4
-    /// The session has already forgotten the outcome of this sequence number; this attempt was not applied.
+    /// The session has already discarded the outcome of this sequence number; this attempt was not applied.
     case alreadyAnswered = 5
-    /// The session holds as many unanswered outcomes as it may; this attempt was not applied.
+    /// The session holds the maximum number of unanswered outcomes; this attempt was not applied.
     case sessionFull = 6
     /// The command sent before this one has not been applied, or a script's preconditions do not hold. This attempt was not applied.
     case outOfOrder = 7
@@ -16,7 +16,7 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case noSuchKey = 10
     /// The table for `LCS` would be too large.
     case comparisonTooLarge = 11
-    /// A key has expired, and the log does not say so yet. This never leaves the leader.
+    /// A key has expired, but the log does not record that yet. The replica handles this failure itself.
     case expiryPending = 12
     case answersTooLarge = 13
     case noLibrary = 14
@@ -36,34 +36,34 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case streamBehindLast = 28
     case streamBehindRemoved = 29
     case streamCountTooSmall = 30
-    /// Another shard has the key, or gets it at the moment.
+    /// Another shard owns the key, or the key is moving to another shard.
     case keysElsewhere = 31
-    /// A newer attempt to move the keys has begun.
+    /// A newer attempt to move the keys has superseded this one.
     case transferOutdated = 32
     /// Keys can't move to a shard that has keys of its own.
     case shardNotEmpty = 33
     case notAHyperLogLog = 41
-    /// The member around which a geospatial search looks does not exist.
+    /// The member at the center of a geospatial search does not exist.
     case noCenterMember = 42
     /// The read is too much work for the table's thread. The client's node sends it again, as a procedure.
     case needsProcedure = 43
-    /// The command has its place in the log's order, and its outcome comes later. No client gets this, nor the next two.
+    /// The command is ordered in the log, but its outcome comes later. Clients never see this failure, `locked` or `takesLong`.
     case deferred = 44
     /// A deferred command holds one of the keys.
     case locked = 45
-    /// The read or transaction is too long for the table's thread, and has had no effect. It is repeated on a view of the table.
+    /// The read or transaction takes too long for the table's thread, and had no effect. It is retried on a view of the table.
     case takesLong = 46
-    /// Another command is in the way of a transaction across shards. Its coordinator tries again.
+    /// A cross-shard transaction conflicts with another command. Its coordinator retries.
     case conflict = 47
-    /// A transaction across shards holds one of the keys, and its decision is overdue.
+    /// A cross-shard transaction holds one of the keys, and its decision is overdue.
     case undecided = 48
     /// No quorum of wall clocks agrees on the time for a clock reset.
     case clocksDisagree = 49
-    /// A split, a merge or another reset is in the way of a clock reset.
+    /// A split, a merge or another reset blocks a clock reset.
     case resetBlocked = 50
-    /// The transaction can't take steps, and would hold up all other keys of its shard for too long.
+    /// The transaction can't run in steps, and would block all other keys of its shard for too long.
     case tooMuchWork = 51
-    /// The same, but only because it has waited for its keys. Sent again, it runs at the leader.
+    /// Like `tooMuchWork`, but only because the transaction had to wait for its keys. If it is sent again, it runs at the leader.
     case tooMuchWorkAfterWaiting = 52
 
     package var errorText: String {

@@ -1,9 +1,9 @@
 package import DecreeRESP
 package import DecreeRows
 
-/// Parses requests that concern keys. Connections, transactions and scripts all go through it. It changes nothing, so any thread may use it.
+/// Parses requests for data commands. Connections, transactions and scripts all use it. It is immutable, so any thread may use it.
 package final class CommandParser: Sendable {
-    /// Takes every request that any node's parser takes, and finds the same keys in it.
+    /// A parser without limits. It accepts every request that any node's parser accepts, and finds the same keys in it.
     package static let unlimited = CommandParser(
         keyBytesMax: .max, valueBytesMax: Int(Int32.max), commandBytesMax: .max, wallClockMicroseconds: { 0 }, random: { 0 })
 
@@ -11,7 +11,7 @@ package final class CommandParser: Sendable {
     package let valueBytesMax: Int
     /// The largest command that can be sent to a leader and replicated by it.
     package let commandBytesMax: Int
-    /// The same for `RESTORE`, which has to take all that `DUMP` gives.
+    /// The size limit for `RESTORE`, which must accept anything that `DUMP` returns.
     let restoredBytesMax: Int
     let searchedMembersMax: Int
     package let wallClockMicroseconds: @Sendable () -> UInt64
@@ -30,7 +30,7 @@ package final class CommandParser: Sendable {
         self.random = random
     }
 
-    /// Requires that the arguments have the command's arity.
+    /// Parses a request. The caller must have checked the arity.
     package func parse(
         _ command: DataCommand, _ arguments: Arguments, in database: Database, encodings: EncodingBounds = .standard
     ) throws(RequestError) -> ParsedCommand {
@@ -42,7 +42,7 @@ package final class CommandParser: Sendable {
         return parsed
     }
 
-    /// A key or a channel as the client names it.
+    /// Returns a key or channel name as the client sent it. Throws if it is longer than `key-bytes`.
     package func name(_ arguments: Arguments, _ index: Int) throws(RequestError) -> Bytes {
         let count = arguments[index].count
         guard count <= keyBytesMax else {
@@ -76,7 +76,7 @@ package final class CommandParser: Sendable {
             noun = "read"
         case .get, .keyspace, .reply: return
         }
-        // A procedure logs only the effects, which may be much shorter.
+        // A procedure logs only the command's effects, which may be much smaller than the command.
         guard byteCount > commandBytesMax, !parsed.hasProcedureFallback else { return }
         let bytesMax = parsed.operation is Restore ? restoredBytesMax : commandBytesMax
         guard byteCount > bytesMax else { return }
@@ -93,13 +93,13 @@ extension RequestError {
     }
 }
 
-/// The arguments of one request, as a command's parser reads them. The command's name has index 0.
+/// One request's arguments, with the helpers that a command's parser needs. Index 0 is the command's name.
 struct CommandRequest {
     let command: DataCommand
     let arguments: Arguments
     let parser: CommandParser
     let encodings: EncodingBounds
-    /// The database in which `key` names keys.
+    /// The database to which the keys returned by `key` belong.
     var database: Database
 
     var name: String { command.description.name }
@@ -109,22 +109,22 @@ struct CommandRequest {
     func keys(_ indexes: Range<Int>) throws(RequestError) -> [Key] { try indexes.map(key) }
     func keys(from first: Int) throws(RequestError) -> [Key] { try keys(first..<max(first, count)) }
 
-    /// A value, element or field, which may not be longer than `value-bytes`.
+    /// Returns a value, element or field. Throws if it is longer than `value-bytes`.
     func value(_ index: Int) throws(RequestError) -> Bytes { try parser.value(arguments, index) }
     func values(from first: Int) throws(RequestError) -> [Bytes] { try (first..<max(first, count)).map(value) }
 
-    /// An argument of any length.
+    /// Returns an argument without checking its length.
     func bytes(_ index: Int) -> Bytes { arguments.copy(index) }
     func integer(_ index: Int) throws(RequestError) -> Int64 { try arguments.number(at: index) }
     func isWord(_ index: Int, _ word: StaticString) -> Bool { arguments.isWord(index, word) }
 
-    /// An integer from `minimum` on. Anything else gets this error.
+    /// Parses an integer that is at least `minimum`. Throws `error` for anything else.
     func integer(_ index: Int, from minimum: Int64, else error: String) throws(RequestError) -> Int64 {
         guard let number = arguments.integer(index), number >= minimum else { throw RequestError(error) }
         return number
     }
 
-    /// `numkeys key …`: the keys, and the index after them.
+    /// Parses `numkeys key …`. Returns the keys, and the index of the next argument.
     func countedKeys(at index: Int) throws(RequestError) -> (keys: [Key], next: Int) {
         let keyCount = try integer(index, from: 1, else: "ERR numkeys should be greater than 0")
         guard keyCount < count - index else { throw RequestError("ERR Number of keys can't be greater than number of args") }
@@ -132,26 +132,26 @@ struct CommandRequest {
         return (try keys(index + 1..<next), next)
     }
 
-    /// `key [count]` of a pop from one key.
+    /// Parses the count in `key [count]` of a single-key pop.
     func optionalPopCount() throws(RequestError) -> Int64? {
         count == 3 ? try integer(2, from: 0, else: "ERR value is out of range, must be positive") : nil
     }
 
-    /// `[COUNT count]` at the end of a pop from several keys.
+    /// Parses the `[COUNT count]` that ends a multi-key pop.
     func popCount(at index: Int) throws(RequestError) -> Int64 {
         guard index < count else { return 1 }
         guard index + 2 == count, isWord(index, "COUNT") else { throw .syntax }
         return try integer(index + 1, from: 1, else: "ERR count should be greater than 0")
     }
 
-    /// The cursor of a scan. Redis allows leading zeros here.
+    /// Parses a scan cursor. Redis allows leading zeros here.
     func cursor(_ index: Int) throws(RequestError) -> UInt64 {
         let digits = UnsafeRawBufferPointer(rebasing: arguments[index].drop { $0 == UInt8(ascii: "0") })
         guard let cursor = digits.isEmpty ? 0 : UInt64(digits: digits) else { throw RequestError("ERR invalid cursor") }
         return cursor
     }
 
-    /// A timeout in seconds, which may have decimals. Returns milliseconds.
+    /// Parses a timeout in seconds, which may be fractional, and returns it in milliseconds.
     func timeout(_ index: Int) throws(RequestError) -> Int64 {
         guard let seconds = Double(arguments.text(index)), seconds.isFinite else {
             throw RequestError("ERR timeout is not a float or out of range")
@@ -161,7 +161,7 @@ struct CommandRequest {
         return Int64((seconds * 1000).rounded(.up))
     }
 
-    /// Refuses a TTL that does not fit into 64 bits of milliseconds since 1970, as Redis does.
+    /// Parses a TTL. Like Redis, it throws if the expiry time in milliseconds since 1970 overflows 64 bits.
     func timeToLive(_ index: Int, _ unit: TimeUnit) throws(RequestError) -> TimeToLive {
         let (number, overflows) = try integer(index).multipliedReportingOverflow(by: unit.isInSeconds ? 1000 : 1)
         guard !overflows else { throw invalidTimeToLive }
@@ -182,7 +182,7 @@ struct CommandRequest {
     func options(from index: Int) -> CommandOptions { CommandOptions(request: self, index: index) }
 }
 
-/// How a command gives a time: in seconds or milliseconds, from now on or since 1970.
+/// The unit of a time argument: seconds or milliseconds, either relative to now or since 1970.
 enum TimeUnit: Sendable {
     case seconds, milliseconds, instantInSeconds, instantInMilliseconds
 
@@ -190,7 +190,7 @@ enum TimeUnit: Sendable {
     var isInSeconds: Bool { self == .seconds || self == .instantInSeconds }
 }
 
-/// An argument that matches a word in upper or lower case, without being copied.
+/// An argument that `switch` can match against a word, case-insensitively and without a copy.
 struct OptionWord {
     let arguments: Arguments
     let index: Int
@@ -198,10 +198,10 @@ struct OptionWord {
     static func ~= (word: StaticString, option: OptionWord) -> Bool { option.arguments.isWord(option.index, word) }
 }
 
-/// Reads the options of a request from left to right. An operand that is missing is a syntax error.
+/// Reads a request's options from left to right. A missing operand is a syntax error.
 struct CommandOptions {
     let request: CommandRequest
-    /// The next argument.
+    /// The index of the next argument.
     private(set) var index: Int
 
     var hasMore: Bool { index < request.count }
@@ -217,7 +217,7 @@ struct CommandOptions {
     /// Takes the next argument if it is one of these words, and returns its value.
     mutating func take<Value>(_ words: KeyValuePairs<StaticString, Value>) -> Value? { words.first { take($0.key) }?.value }
 
-    /// Takes the next argument for a `switch` over the options. Nil at the end of the request.
+    /// Takes the next argument, to be matched in a `switch`. Returns nil at the end of the request.
     mutating func word() -> OptionWord? { (try? next()).map(request.word) }
 
     /// Takes the next argument, and returns its index.
@@ -232,7 +232,7 @@ struct CommandOptions {
     mutating func value() throws(RequestError) -> Bytes { try request.value(try next()) }
     mutating func key() throws(RequestError) -> Key { try request.key(try next()) }
 
-    /// Only an integer below `minimum` gets this error.
+    /// Takes an integer. Throws `error` only if it is below `minimum`; a non-integer gets the usual error.
     mutating func integer(from minimum: Int64, else error: String) throws(RequestError) -> Int64 {
         let number = try integer()
         guard number >= minimum else { throw RequestError(error) }
@@ -249,7 +249,7 @@ struct CommandOptions {
         return try request.positiveTimeToLive(try next(), unit)
     }
 
-    /// The same for the fields of a hash, which may get 0.
+    /// Like `timeToLive`, but for hash fields, whose TTL may be 0.
     mutating func fieldTimeToLive() throws(RequestError) -> TimeToLive? {
         guard let unit = timeUnit() else { return nil }
         let index: Int = try next()

@@ -1,18 +1,18 @@
 package import DecreeRows
 
-/// Redis commands, to be shown as `redis-cli` reads them. In a literal, spaces separate words and `;` separates commands. An interpolation
-/// adds whole words.
+/// Builds Redis commands for display, in the syntax that `redis-cli` reads. In a literal, spaces separate words and `;` separates commands.
+/// An interpolation adds whole words.
 package struct CommandText: ExpressibleByStringInterpolation, StringInterpolationProtocol {
     package typealias StringLiteralType = String
     package typealias StringInterpolation = CommandText
 
-    /// Nil ends a command.
+    /// The words of all commands. A nil ends a command.
     private var words: [Bytes?] = []
 
     package static let bytesMax: Int = 4_000
     package static let cutMark: String = "# cut: "
 
-    /// For a write that no command expresses.
+    /// The empty text, for a write that has no equivalent Redis command.
     static var unavailable: CommandText { "" }
 
     package init(literalCapacity: Int, interpolationCount: Int) {}
@@ -21,7 +21,8 @@ package struct CommandText: ExpressibleByStringInterpolation, StringInterpolatio
 
     package var requests: [[Bytes]] { words.split(separator: nil).map { request in request.compactMap { $0 } } }
 
-    /// A line for each command; nil if there is none. A text that is too long becomes one marked line, so that no part of it can be run.
+    /// The commands, one per line; nil if there are none. Text over `bytesMax` is truncated to one line that begins with `cutMark`, so that
+    /// no part of it can be run.
     package var lines: String? {
         var text: Bytes = []
         for request in requests {
@@ -72,7 +73,7 @@ package struct CommandText: ExpressibleByStringInterpolation, StringInterpolatio
         for item in items { words += text(item).words }
     }
 
-    /// Adds nothing without a number.
+    /// Appends `name number`, or nothing if `number` is nil.
     mutating func appendInterpolation(option name: String, _ number: Int64?) {
         guard let number else { return }
         appendLiteral(name)

@@ -1,10 +1,10 @@
 package import DecreeRESP
 package import DecreeRows
 
-/// A command that concerns keys: its description, and how its requests are parsed.
+/// A Redis command that operates on keys: its description and its parser.
 package final class DataCommand: Sendable {
     package let description: CommandDescription
-    /// Gets only requests that have the command's arity. Throws `RequestError`.
+    /// Parses a request whose arity was already checked. Throws `RequestError`.
     let parse: @Sendable (CommandRequest) throws -> ParsedCommand
 
     init(
@@ -20,7 +20,7 @@ package final class DataCommand: Sendable {
 }
 
 extension [DataCommand] {
-    /// The commands of an operation that has only one.
+    /// The `commands` list of an operation that has only one command.
     static func single(
         _ name: String, arity: Int, _ flags: [CommandDescription.Flag], keys: KeyPositions, _ group: CommandDescription.Group,
         categories: [CommandDescription.Category]? = nil, tips: [CommandDescription.Tip] = [], since: String, complexity: String = "O(1)",
@@ -36,15 +36,15 @@ extension [DataCommand] {
 
 /// What a request asks for.
 package enum ParsedCommand: Sendable {
-    /// The most frequent read has a direct path.
+    /// `GET`, the most frequent read, has its own fast path.
     case get(Key)
     indirect case read(any ReadOperation, ReplyForm)
     case write(AnyWrite, ReplyForm)
-    /// Waits until there is something to take, and then does what the command within does. In a transaction or a script it does not wait.
+    /// Waits until data is available, and then runs the wrapped command. In a transaction or a script it does not wait.
     indirect case blocking(ParsedCommand, Blocking)
-    /// A read of all keys of a database, which every shard answers for its own.
+    /// A read of all keys of a database. Each shard answers for its own keys.
     case keyspace(KeyspaceRead, Database, ReplyForm)
-    /// The reply needs no shard.
+    /// An immediate reply that involves no shard.
     case reply(Reply)
 
     static func write(_ operation: some WriteOperation, _ form: ReplyForm) -> ParsedCommand { .write(operation.erased, form) }
@@ -86,7 +86,7 @@ package struct Blocking: Sendable {
 
     package let keys: [Key]
     package let awaited: Awaited
-    /// 0 waits for ever.
+    /// 0 waits forever.
     package let timeoutMilliseconds: Int64
 }
 
@@ -94,17 +94,17 @@ package struct Blocking: Sendable {
 package struct ReplyForm: Sendable {
     private let make: @Sendable (Outcome) -> Reply?
 
-    /// `make` returns nil for an outcome that it does not expect, also for a failure.
+    /// `make` returns nil for any outcome that it does not expect, including failures.
     package init(_ make: @escaping @Sendable (Outcome) -> Reply?) { self.make = make }
 
-    /// The outcome may come from another node, so one of the wrong kind fails only this command, and not the process.
+    /// Returns the reply for `outcome`. The outcome may come from another node, so an unexpected one fails the command instead of crashing.
     package func reply(to outcome: Outcome) -> Reply {
         if let reply = make(outcome) { return reply }
         if case .failed(let failure) = outcome { return .error(failure.errorText) }
         return .error("INDETERMINATE the outcome is not of the command's kind")
     }
 
-    /// The same form with the command's own error text for one failure.
+    /// Returns a copy of this form that reports `failure` with a command-specific error text.
     func explaining(_ failure: CommandFailure, as text: @autoclosure @escaping @Sendable () -> String) -> ReplyForm {
         ReplyForm { if case .failed(failure) = $0 { .error(text()) } else { make($0) } }
     }
@@ -125,7 +125,7 @@ package struct ReplyForm: Sendable {
         ReplyForm { if case .integers(let numbers) = $0 { make(numbers) } else { nil } }
     }
 
-    /// For an operation that does all or nothing.
+    /// The form for an all-or-nothing operation.
     static func applied(_ applied: Reply, else notApplied: Reply) -> ReplyForm {
         ReplyForm { if case .set(let isApplied, _) = $0 { isApplied ? applied : notApplied } else { nil } }
     }

@@ -1,36 +1,36 @@
 package import DecreeRows
 
-/// What one or several related commands do with keys. The type has the operands, and says in one file how they are parsed, which keys they
-/// name, how they are encoded, and what the client is told. `Catalog` lists all such types.
+/// The operation behind one or more related Redis commands. A conforming type holds the operands, and defines in one file how they are
+/// parsed and encoded, which of them are keys, and how the client is answered. `Catalog` lists all such types.
 package protocol DataOperation: Equatable, Sendable {
     /// The commands whose requests become this operation.
     static var commands: [DataCommand] { get }
 
     var code: OperationCode { get }
 
-    /// How `decree inspect` and errors call it.
+    /// The name shown by `decree inspect` and in errors.
     var name: String { get }
 
-    /// Passes each operand to `coder`, in the order of the byte form. This one list serves encoding, decoding, the size and the keys.
+    /// Passes each operand to `coder`, in encoding order. Encoding, decoding, the size and the keys are all derived from this method.
     mutating func operands(_ coder: inout OperandCoder)
 
-    /// If `code` depends on the operands: one value for each code. Decoding starts from these.
+    /// One blank value for each code, for an operation whose `code` depends on its operands. Decoding starts from these values.
     var variants: [Self] { get }
 
-    /// Patterns of further keys that it reads. The first `*` of each stands for any bytes.
+    /// Patterns for additional keys that the operation reads. The first `*` of each matches any bytes.
     var keyPatterns: [Bytes] { get }
 
-    /// Whether it has to run as a procedure. Either it is too much work for the table's thread, or it would enter the log and calls the C
-    /// library's `sin` and the like, whose results differ between machines.
+    /// Whether the operation must run as a procedure. Either it is too much work for the table's thread, or it would enter the log but
+    /// calls C library functions such as `sin`, whose results differ between machines.
     var needsProcedure: Bool { get }
 
-    /// Whether the leader can run the request as a procedure: if the operation needs that, or the group's feature level is too low for it.
+    /// Whether the leader can run the request as a procedure. It does so for `needsProcedure`, or if the group's feature level is too low.
     var hasProcedureFallback: Bool { get }
 
-    /// Whether the size of its outcome does not depend on the rows.
+    /// Whether the size of the outcome is independent of the rows.
     var hasShortAnswer: Bool { get }
 
-    // These follow from `operands`. As requirements they are compiled for each type, without generic calls.
+    // These are derived from `operands`. They are requirements so that they are specialized for each type, without generic calls.
     var routedKeys: CommandKeys { get }
     var byteCount: Int { get }
     func writeOperands(to writer: inout ByteWriter, withFirstKey: Bool)
@@ -41,137 +41,140 @@ package protocol DataOperation: Equatable, Sendable {
 package protocol ReadOperation: DataOperation {
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome
 
-    /// The same read as a script runs it.
+    /// The variant of this read that a script runs.
     var inScript: Self { get }
 
-    /// Whether its work is about proportional to its operands and to the bytes that it reads. Only then can a budget of bytes bound its time on
+    /// Whether the work is roughly proportional to the operands and to the bytes read. Only then can a byte budget bound the read's time on
     /// the event loop.
     var isLinear: Bool { get }
-    /// Whether its operands alone make it too much work for the table's thread.
+    /// Whether the operands alone show that the read is too much work for the table's thread.
     var isLong: Bool { get }
 }
 
-/// An operation that goes through the log. Every replica must come to the same result, so it uses only its operands, the rows and the context.
+/// An operation that goes through the log. All replicas must get the same result, so it uses only its operands, the rows and the context.
 package protocol WriteOperation: DataOperation {
-    /// If it throws `WrongKind`, it does so before its first change. Any other error but `AnswerTooLarge` comes from `rows`,
+    /// Applies the write. `WrongKind` is thrown only before the first change. Any other error except `AnswerTooLarge` comes from `rows`,
     /// and stops the replica.
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome
 
-    /// Does about as much of `apply` as `progress` has room for. Nil if more steps have to follow. No other command uses its keys in between.
+    /// Runs one step of `apply`, using about `progress.workLeft` of work. Returns nil if more steps are needed. No other command uses the
+    /// write's keys between steps.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome?
-    /// The hash that it changes, and whose due fields go first.
+    /// The key of the hash that the write changes, if any. That hash's expired fields are removed first.
     var changedHash: Key? { get }
-    /// Whether its key exists from its first step on.
+    /// Whether the write only adds elements, so that its key exists from the first step on.
     var onlyAdds: Bool { get }
-    /// The form in which it travels.
+    /// The type-erased form in which the write is passed around.
     var erased: AnyWrite { get }
-    /// Writes what follows the kind and the first key of an entry.
+    /// Encodes the part of an entry that follows its kind and its first key.
     func writeRest(to writer: inout ByteWriter)
-    /// Reverses `writeRest`. It is called on one of the `variants`.
+    /// Decodes what `writeRest` encoded. It is called on one of the `variants`.
     func decodedRest(from reader: inout ByteReader, key: Key) throws(CodingError) -> AnyWrite
-    /// Nil unless it is a `ComputedWrite`. A cast would search the program's conformances.
+    /// This write as a `ComputedWrite`, or nil. It avoids a dynamic cast, which would search the program's conformances.
     var computed: (any ComputedWrite)? { get }
 
-    /// The keyspace notifications for a key that it has written.
+    /// The keyspace notifications for a key that the operation wrote.
     func events(for key: Key) -> [KeyEvent]
 
-    /// The same for a key that it has removed.
+    /// The keyspace notifications for a key that the operation removed.
     func events(forRemoved key: Key) -> [KeyEvent]
 
-    /// A leader accepts such an operation also while a disk is full.
+    /// Whether the write only removes data. A leader accepts such a write even while a disk is full.
     var onlyRemoves: Bool { get }
 
-    /// Whether it may answer with many elements. If those can't reach the client, its changes are dropped: a pop would lose the elements.
+    /// Whether the answer may have many elements. If it can't be delivered, the changes are dropped, or a pop would lose the elements.
     var mayAnswerManyElements: Bool { get }
 
-    /// Whether `proceed` changes the same elements as `apply`, from feature level 7 on. A script has seen the result of `apply`.
+    /// Whether `proceed` changes the same elements as `apply`, from feature level 7 on. Scripts see the result of `apply`.
     var hasSameEffectInSteps: Bool { get }
 
-    /// Whether it removes keys that it does not name.
+    /// Whether the write removes keys that it does not name.
     var isFlush: Bool { get }
 
-    /// Whether it may share an entry: it has one key, and its operands bound its work and its answer. A log may hold such entries, so this
-    /// never becomes false for an operation, and becomes true only with a new feature level.
+    /// Whether the write may share a log entry with others: it has one key, and its operands bound its work and its answer. Existing logs
+    /// may hold such entries, so this must never change to false for an operation, and may change to true only with a new feature level.
     var isShort: Bool { get }
 
-    /// The string that it changes, if the work takes only microseconds once memory has that key.
+    /// The key of the string that the write changes, if the write takes only microseconds once that key is in memory.
     var inlineKey: Key? { get }
 
-    /// Puts back what `outcome` has taken, for a blocked client that has disconnected meanwhile.
+    /// Returns a write that puts back what `outcome` popped, for a blocked client that disconnected in the meantime.
     func undoing(_ outcome: Outcome) -> (any WriteOperation)?
 
-    /// What a client would send to the database of its keys for the same effect. `decree sql` shows it.
+    /// The equivalent Redis command, as a client would send it to the keys' database. `decree sql` shows it.
     var redisCommand: CommandText { get }
 
-    /// How `decree inspect` shows it.
+    /// The text that `decree inspect` shows for the write.
     func text(_ quoted: Quoting) -> String
 }
 
 /// A write whose changes can be expressed as writes of feature level 2. A procedure logs those instead of the operation.
 package protocol ComputedWrite: WriteOperation {
-    /// Whether a procedure may log the operation itself where that is shorter: it is quick, and all machines get the same result.
+    /// Whether a procedure may log the operation itself if that is shorter than its effects. It must be fast, and agree on all machines.
     var mayReplaceEffects: Bool { get }
 
     func effects(on rows: some ReadableRows, in context: OperationContext) throws -> (outcome: Outcome, writes: [any WriteOperation])
 }
 
-/// An operation whose keys are independent of each other, so that each shard may carry it out for its own keys.
+/// An operation whose keys are independent of each other, so that each shard can run it on its own keys.
 package protocol SplitsByShard: DataOperation {
     init(keys: [Key])
 
-    /// Whether the outcome has a value for each key. Otherwise it is a number, and those of the shards add up.
+    /// Whether the outcome has a value for each key. Otherwise it is a number, and the shards' numbers are summed.
     static var answersEachKey: Bool { get }
 }
 
-/// How the byte form names an operation. A released number never changes its meaning.
+/// Identifies an operation in the encoding. A released number never changes its meaning.
 package struct OperationCode: Sendable {
-    /// Reads and writes have kinds of their own. Operations on collections share one kind, and are numbered within it.
+    /// The kind; reads and writes are numbered separately. Collection operations share one kind, and this is their number within it.
     package let number: UInt8
     package let isCollection: Bool
-    /// The feature level that a group needs for the operation. An older replica would stop at it.
+    /// The feature level that a group needs for the operation. An older replica would halt on it.
     package let level: UInt16
     /// Whether the leader adds the group's time to the entry.
     package let hasTime: Bool
     /// Whether the leader limits the work of the entry, from feature level 3 on.
     package let takesSteps: Bool
-    /// For a kind that no migration names: how the ledger's view `log_writes` reads its operands (`migrations/ledger/V0006_log_writes.sql`).
+    /// How the ledger's `log_writes` view decodes the operands, for a kind that no migration covers
+    /// (`migrations/ledger/V0006_log_writes.sql`).
     package var viewSteps: StaticString = ""
-    /// Whether its strings are `PackedStrings`. The byte form is the same.
+    /// Whether the operation holds its strings as `PackedStrings`. This does not affect the encoding.
     var packsStrings: Bool = false
 
     package func kind(ofCollections: UInt8) -> UInt8 { isCollection ? ofCollections : number }
 
-    /// The operands follow each other as `operands` names them.
+    /// A code whose operands are encoded in the order in which `operands` visits them.
     static func kind(
         _ number: UInt8, level: UInt16 = 2, hasTime: Bool = false, takesSteps: Bool = false, viewSteps: StaticString = ""
     ) -> OperationCode {
         OperationCode(number: number, isCollection: false, level: level, hasTime: hasTime, takesSteps: takesSteps, viewSteps: viewSteps)
     }
 
-    /// The operands are sorted into three lists: keys, numbers, and other strings. The ledger's views can read that without knowing the
-    /// operation, so new operations with one key take this form.
+    /// A code whose operands are encoded as three lists: keys, numbers, and other strings. The ledger's views can read this layout without
+    /// knowing the operation, so new single-key operations use it.
     static func collection(_ number: UInt8, level: UInt16 = 2, packsStrings: Bool = false) -> OperationCode {
         OperationCode(number: number, isCollection: true, level: level, hasTime: true, takesSteps: true, packsStrings: packsStrings)
     }
 }
 
-/// What an operation may know besides the rows.
+/// The inputs that an operation may use besides its operands and the rows.
 package struct OperationContext {
     /// The slot of the entry; 0 outside of the log.
     let slot: UInt64
-    /// The group's time, which may be later than that of the rows. It counts only for reported TTLs and idle times.
+    /// The group's time, which may be later than the rows' time. It is used only to report TTLs and idle times.
     let now: UInt64
-    /// The longest value that any command makes. A cluster's own limit is lower, and is an operand.
+    /// The maximum length of a value that any command creates. A cluster's own limit is lower, and is passed as an operand.
     let valueBytesMax: Int
-    /// The entry was proposed below feature level 3, and has to give the result that release 0.2.0 gets (docs/internals/sizes.md).
+    /// Whether the entry was proposed below feature level 3, and so must give the same result as in release 0.2.0
+    /// (docs/internals/sizes.md).
     let isSecondLevel: Bool
     package var rules: EntryRules
     /// The entry's own limit on the size of its answer; `Int.max` if it has none.
     let answerBytesMax: Int
-    /// A command whose answer can be much larger than its request spends a copy of this.
+    /// The limit on the answer's size. A command whose answer can be much larger than its request spends from a copy of it.
     package var budget: AnswerBudget = .unlimited
 
-    /// False where the result has to be that of release 0.3.0.
+    /// Whether the rules of feature level 4 or later apply. If not, the result must match that of release 0.3.0.
     var isFourthLevel: Bool { rules >= .fourth }
 
     package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isSecondLevel: Bool, rules: EntryRules, answerBytesMax: Int) {
@@ -184,7 +187,7 @@ package struct OperationContext {
     }
 }
 
-/// Shows keys and values within a line of text.
+/// Quotes keys and values for display in a line of text.
 package struct Quoting {
     private let quote: (Bytes) -> String
     private let countMax: Int
@@ -208,7 +211,7 @@ extension DataOperation {
     package var needsProcedure: Bool { false }
     package var hasProcedureFallback: Bool { false }
 
-    /// `list move` for the type `ListMove`.
+    /// The type's name in lowercase words: `list move` for `ListMove`.
     package var name: String {
         String("\(Self.self)".flatMap { $0.isUppercase ? " \($0.lowercased())" : "\($0)" }.dropFirst())
     }
@@ -224,7 +227,7 @@ extension ReadOperation {
 }
 
 extension WriteOperation {
-    /// A collection disappears with its last element, so the operation's own event comes first.
+    /// A collection is deleted with its last element, so the operation's own event precedes `del`.
     package func events(forRemoved key: Key) -> [KeyEvent] { (code.isCollection ? events(for: key) : []) + [.del] }
     package var computed: (any ComputedWrite)? { nil }
     package var onlyRemoves: Bool { false }
@@ -242,7 +245,7 @@ extension WriteOperation {
         try apply(to: &rows, in: context)
     }
 
-    /// The keyspace notifications of a write at `time`. Fields have another event if their TTL has passed by then.
+    /// The keyspace notifications of a write applied at `time`. Hash fields get a different event if their TTL has passed by then.
     package func events(of key: Key, isRemoved: Bool, at time: UInt64) -> [KeyEvent] {
         let write: Self = changedHash == nil ? self : anchored(at: time, zeroingPast: true)
         return isRemoved ? write.events(forRemoved: key) : write.events(for: key)

@@ -1,4 +1,4 @@
-/// The parameters by which Redis chooses how it keeps a collection in memory. Here they only decide what `OBJECT ENCODING` says, on this node.
+/// The parameters by which Redis chooses a collection's in-memory encoding. Here they affect only `OBJECT ENCODING`, and only on this node.
 package struct EncodingBounds: Sendable {
     package static let standard = EncodingBounds()
     private static let defaults: [(name: String, value: Int64)] = [
@@ -10,7 +10,7 @@ package struct EncodingBounds: Sendable {
 
     private(set) var values: [Int64] = defaults.map(\.value)
 
-    /// With the names that they had before Redis 7.
+    /// The parameters' names and values, including their aliases from before Redis 7.
     package var parameters: [(String, String)] {
         zip(Self.defaults, values).flatMap { parameter, value -> [(String, String)] in
             let older = parameter.name.replacing("listpack", with: "ziplist")
@@ -18,7 +18,7 @@ package struct EncodingBounds: Sendable {
         }
     }
 
-    /// False for a parameter of another kind.
+    /// Sets a parameter. Returns false if `name` is not one of these parameters, or `value` is nil.
     package mutating func set(_ name: String, _ value: Int64?) -> Bool {
         let current = name.replacing("ziplist", with: "listpack")
         guard let value, let index = Self.defaults.firstIndex(where: { $0.name == current }) else { return false }

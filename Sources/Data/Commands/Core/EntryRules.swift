@@ -1,24 +1,23 @@
 package import DecreeRows
 
-/// The feature level whose rules a command follows. Its entry names it, so that replicas of all releases get the same result
-/// (docs/internals/sizes.md). The numbers are part of the log's format.
+/// The feature level whose rules a command follows. The command's entry records it, so that replicas of all releases get the same result
+/// (docs/internals/sizes.md). The raw values are part of the log format.
 package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
-    /// The entry has no mark.
+    /// The default for an entry without a `mark` byte.
     case third = 3
-    /// Small collections get an order, and scans give fuller pages.
+    /// Small collections keep their order, and scans return fuller pages.
     case fourth = 4
-    /// Commands have an `AnswerBudget`, and ranges include names that go on after bytes 0xFF.
+    /// Commands have an `AnswerBudget`, and ranges include names that continue after 0xFF bytes.
     case fifth = 5
-    /// For a long transaction that the leader has let through, from level 8 on. It follows the fifth rules, under which no replica refuses
-    /// it, and lists keys by the eighth.
+    /// Marks a long transaction that the leader has approved, from level 8 on. It follows the `fifth` rules, under which no replica refuses
+    /// it, but lists keys by the `eighth` rules.
     case unrefusable = 6
-    /// Scans, random keys and flushes use the indexes of keys and of databases. A script's long pop from a list or a sorted set goes in
-    /// steps.
+    /// Scans, random keys and flushes use the key and database indexes. A script's long pop from a list or a sorted set runs in steps.
     case seventh = 7
     /// Scans and random keys leave out keys that have expired.
     case eighth = 8
 
-    /// What holds outside of the log.
+    /// The rules for commands that run outside the log.
     package static let newest: EntryRules = .eighth
 
     package init(level: UInt16) {
@@ -37,7 +36,7 @@ package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
         self.init(rawValue: mark)
     }
 
-    /// Whether commands find the rows of this database by an index. The first database has none, since it would slow down most inserts.
+    /// Whether commands find this database's rows through an index. The first database has none, since it would slow down most inserts.
     package func usesIndex(of database: Database) -> Bool { self >= .seventh && database != .first }
 
     package var hidesExpiredKeys: Bool { self >= .eighth || self == .unrefusable }

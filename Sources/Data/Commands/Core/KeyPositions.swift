@@ -1,8 +1,8 @@
-/// Where the keys of a command stand among its arguments, as `COMMAND` tells clients. The name has position 0.
+/// The positions of a command's keys among its arguments, as `COMMAND` reports them. Position 0 is the command's name.
 package struct KeyPositions: Hashable, Sendable {
     package typealias Access = CommandDescription.KeyAccess
 
-    /// Keys with which the command does the same. A negative `last` counts from the end.
+    /// A range of keys that the command accesses in the same way. A negative `last` counts from the end.
     package struct Run: Hashable, Sendable {
         package let first: Int
         package let last: Int
@@ -16,7 +16,7 @@ package struct KeyPositions: Hashable, Sendable {
 
     package let runs: [Run]
 
-    // Clients learn of the other keys from the flag `movablekeys`, and from the description of each run.
+    // The runs at fixed positions. Clients find the other keys through the `movablekeys` flag and each run's description.
     private var fixed: [Run] { runs.filter { !$0.isCounted && !$0.isAfterStreams } }
     package var first: Int { fixed.first?.first ?? 0 }
     package var last: Int { fixed.last?.last ?? 0 }
@@ -37,9 +37,9 @@ package struct KeyPositions: Hashable, Sendable {
 
     static func + (left: KeyPositions, right: KeyPositions) -> KeyPositions { KeyPositions(runs: left.runs + right.runs) }
 
-    // What most commands do with their one key.
+    // Common access patterns for a command with one key.
 
-    /// Asks only for its size or for whether it has an element. As in Redis, that needs no ACL right to read it.
+    /// Reads only the key's size, or whether it has an element. As in Redis, that needs no ACL read permission.
     static let inspects: KeyPositions = .one(.readOnly)
     static let reads: KeyPositions = .one(.readOnly, .access)
     static let inserts: KeyPositions = .one(.readWrite, .insert)

@@ -2,8 +2,8 @@ package import DecreeRows
 
 /// Visits the operands of an operation: to encode them, to decode them, to measure them, or to find the keys among them.
 ///
-/// There are two layouts. In both, numbers are little-endian, counts are varints, and a string is a count of bytes and the bytes. The first key
-/// of a write is left out, since it stands at the front of the entry.
+/// There are two layouts. In both, numbers are little-endian, counts are varints, and a string is its length and its bytes. The first key
+/// of a write is left out, since it is at the front of the entry.
 ///
 ///     OperationCode.kind         the operands in their order. A number has its own width; a list begins with its count.
 ///     OperationCode.collection   count of keys, and each; count of numbers, and each as i64; count of other strings, and each.
@@ -11,35 +11,35 @@ package import DecreeRows
 package struct OperandCoder {
     fileprivate enum Task: Equatable {
         case write, read
-        /// For the layout of collections: counts the items of the three lists, writes one list, or takes from all.
+        /// The passes of the collection layout: count the items of the three lists, write one list, or decode operands from all three.
         case count, writeKeys, writeNumbers, writeStrings, distribute
         case collect, summarize, findKeyUses
         case anchor(time: UInt64, zeroesPast: Bool)
     }
 
-    /// The keys and strings that a task finds or hands out.
+    /// The keys and strings that a task collects, or distributes to the operands.
     fileprivate struct Lists {
         var keys: [Key] = []
         var strings: [Bytes] = []
-        /// Instead of `strings`, if the code has `packsStrings`.
+        /// Used instead of `strings` if the code has `packsStrings`.
         var packed: PackedStrings?
         var uses: [KeyUse] = []
     }
 
     fileprivate var task: Task
     private let isCollection: Bool
-    // Each command is visited several times. What a task does not need stays nil, since even an empty array has to be released.
+    // Each command is visited several times. Whatever a task does not need stays nil, since even an empty array costs a release.
     fileprivate var writer: ByteWriter?
     fileprivate var lists: Lists?
-    /// For `distribute` it has only the numbers.
+    /// The input being decoded. For `distribute` it holds only the numbers.
     fileprivate var reader = ByteReader(UnsafeRawBufferPointer(start: nil, count: 0))
-    /// The key that stands at the front of the entry, until it has been visited.
+    /// The key at the front of the entry. Nil once it has been visited.
     fileprivate var firstKey: Key?
-    /// How many items of each list `count` has met, or `distribute` has handed out.
+    /// How many items of each list `count` has seen, or `distribute` has assigned.
     fileprivate var taken: (keys: Int, numbers: Int, strings: Int) = (0, 0, 0)
     fileprivate var byteCount: Int = 0
     fileprivate var hasTTL: Bool = false
-    /// The first error of decoding. Later operands keep the values that they had.
+    /// The first decoding error. Later operands keep their previous values.
     fileprivate var failure: CodingError?
 
     @inline(__always) fileprivate init(_ task: Task, _ code: OperationCode, _ lists: Lists? = nil) {
@@ -101,7 +101,7 @@ package struct OperandCoder {
         }
     }
 
-    /// All strings of an operation whose code has `packsStrings`.
+    /// Visits all strings of an operation whose code has `packsStrings`.
     mutating func strings(_ all: inout PackedStrings) {
         switch task {
         case .collect: lists?.packed = all
@@ -115,7 +115,7 @@ package struct OperandCoder {
         }
     }
 
-    /// In the layout of collections: a last string that may be left out.
+    /// Visits an optional final string. Only for the collection layout.
     mutating func trailingString(_ bytes: inout Bytes?) {
         if task == .distribute { bytes = lists?.strings.next(&taken.strings) } else if var present = bytes { string(&present) }
     }
@@ -136,7 +136,7 @@ package struct OperandCoder {
         }
     }
 
-    /// In the layout of collections: all numbers that are left.
+    /// Visits all remaining numbers. Only for the collection layout.
     mutating func numbers(_ all: inout [Int64]) {
         switch task {
         case .count: taken.numbers += all.count
@@ -147,7 +147,7 @@ package struct OperandCoder {
         }
     }
 
-    /// In the layout of collections: one of the last numbers, which may be left out.
+    /// Visits an optional number at the end of the numbers. Only for the collection layout.
     mutating func trailingNumber(_ value: inout Int64?) {
         if task == .distribute { value = try? reader.read(Int64.self) } else if var present = value { number(&present) }
     }
@@ -165,7 +165,8 @@ package struct OperandCoder {
         if isDecoding { choice = present(Choice(rawValue: value)) ?? choice }
     }
 
-    /// 0 unlimited, 1 unchanged, 2 milliseconds or 3 a time since 1970, as u8; then, for the last two or in the layout of collections, an i64.
+    /// Visits a TTL. Its encoding is a u8 (0 unlimited, 1 unchanged, 2 milliseconds, 3 time since 1970), followed by an i64 for 2 and 3.
+    /// The collection layout always has the i64.
     mutating func timeToLive(_ timeToLive: inout TimeToLive) {
         hasTTL = true
         if case .anchor(let time, let zeroesPast) = task {
@@ -186,17 +187,17 @@ package struct OperandCoder {
 
     // MARK: Lists and checks
 
-    /// A list whose items consist of operands. Decoding starts each item from `blank`. In the layout of collections it has to come last.
+    /// Visits a list whose items consist of operands. Decoding starts each item from `blank`. In the collection layout it must come last.
     mutating func each<Item>(_ items: inout [Item], _ blank: Item, _ operands: (inout OperandCoder, inout Item) -> Void) {
         guard isDecoding else {
             if task == .write { writer?.writeVarint(UInt64(items.count)) }
             if task == .summarize, !isCollection { byteCount += 3 }
-            // The visit changes copies, so that a shared array is not copied.
+            // Visit copies of the items, so that a shared array is not copied on write.
             for var item in items { operands(&self, &item) }
             return
         }
         items = []
-        // A forged count reserves nothing: the bytes end first.
+        // No capacity is reserved, so a forged count is harmless: the input runs out first.
         let count = task == .read ? read { (reader) throws(CodingError) in try reader.readVarint() } ?? 0 : .max
         while failure == nil, items.count < count, task == .read || !isExhausted {
             var item = blank
@@ -205,7 +206,8 @@ package struct OperandCoder {
         }
     }
 
-    /// Refuses bytes that no encoder writes. They come from other nodes, so `apply` may rely only on what is checked here.
+    /// Fails decoding unless `condition` holds, to reject bytes that no encoder writes. The bytes come from other nodes, so `apply` may
+    /// rely only on what is checked here.
     mutating func require(_ condition: Bool, _ operand: @autoclosure () -> String) {
         if isDecoding, !condition, failure == nil { failure = .malformed(operand()) }
     }
@@ -240,7 +242,7 @@ extension Array {
     }
 }
 
-/// A key that an operation names, and what it does with it.
+/// A key that an operation names, and how the operation accesses it.
 package struct KeyUse: Hashable, Sendable {
     package struct Access: OptionSet, Hashable, Sendable {
         package let rawValue: UInt8
@@ -248,7 +250,7 @@ package struct KeyUse: Hashable, Sendable {
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
         package static let read = Access(rawValue: 1)
-        /// It may change the key, and shows the client nothing of the value.
+        /// The operation may change the key, but reveals nothing of its value to the client.
         package static let write = Access(rawValue: 2)
         package static let readWrite: Access = [.read, .write]
     }
@@ -274,14 +276,14 @@ package enum CommandKeys: Hashable, Sendable {
     package var first: Key? { if case .one(let key) = self { key } else { all.first } }
 }
 
-/// What one visit of the operands finds.
+/// The facts gathered in one pass over the operands.
 struct OperandSummary {
     let keys: CommandKeys
     let byteCount: Int
     let hasTTL: Bool
 }
 
-/// What follows from `operands`.
+/// Members derived from `operands`.
 extension DataOperation {
     private func lists(for task: OperandCoder.Task) -> OperandCoder.Lists {
         var copy = self
@@ -306,17 +308,17 @@ extension DataOperation {
 
     package var keyUses: [KeyUse] { lists(for: .findKeyUses).uses }
 
-    /// Includes the ends of each `KeyPattern`.
+    /// The keys by which the operation is routed, including the ends of each `KeyPattern`.
     package var routedKeys: CommandKeys { summary.keys }
 
-    /// Whether it reads keys that it does not name.
+    /// Whether the operation reads keys that it does not name.
     package var hasKeyPatterns: Bool { keyPatterns.contains { $0.contains(UInt8(ascii: "*")) } }
 
-    /// The size of the byte form, or a few bytes more.
+    /// The encoded size, possibly overestimated by a few bytes.
     package var byteCount: Int { summary.byteCount }
 
-    /// The same with its TTLs as times since 1970, so that it has the same effect whenever it is applied.
-    /// With `zeroingPast`, a time that has passed becomes 0.
+    /// Returns a copy with relative TTLs converted to times since 1970, so that it has the same effect whenever it is applied. With
+    /// `zeroingPast`, a time that has passed becomes 0.
     package func anchored(at time: UInt64, zeroingPast: Bool = false) -> Self {
         var copy = self
         var coder = OperandCoder(.anchor(time: time, zeroesPast: zeroingPast), code)
@@ -324,13 +326,13 @@ extension DataOperation {
         return copy
     }
 
-    /// Its keys, and its other operands that are no numbers.
+    /// Returns the keys, and the other non-numeric operands.
     package func collected() -> (keys: [Key], strings: [Bytes]) {
         let lists = lists(for: .collect)
         return (lists.keys, lists.packed.map(Array.init) ?? lists.strings)
     }
 
-    /// Writes what follows the code.
+    /// Encodes the operands, which follow the code.
     package func writeOperands(to writer: inout ByteWriter, withFirstKey: Bool) {
         var copy = self
         var coder = OperandCoder(code.isCollection ? .count : .write, code)
@@ -351,7 +353,7 @@ extension DataOperation {
         if let filled = coder.writer.take() { writer = filled }
     }
 
-    /// An operation with this one's code and the operands that `reader` has. `firstKey` is nil if they include all keys.
+    /// Decodes an operation with this one's code from `reader`. `firstKey` is nil if the encoded operands include all keys.
     package func decoded(from reader: inout ByteReader, firstKey: Key?) throws(CodingError) -> Self {
         var copy = self
         var coder = OperandCoder(code.isCollection ? .distribute : .read, code)

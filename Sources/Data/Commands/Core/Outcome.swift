@@ -4,13 +4,13 @@ package import DecreeRows
 /// The result of a command.
 package enum Outcome: Hashable, Sendable {
     case done
-    /// `SET`: whether the condition held, and the previous value if it was asked for. Also for other commands that do all or nothing.
+    /// The result of `SET` and other all-or-nothing commands: whether the condition held, and the previous value if it was requested.
     case set(isApplied: Bool, previous: [UInt8]?)
     case value([UInt8]?)
     case values(StringList)
     case integer(Int64)
     case integers([Int64?])
-    /// `next` is 0 at the end.
+    /// A page of a scan. `next` is 0 on the last page.
     case page(next: UInt64, keys: [[UInt8]])
     case type(String?)
     /// The outcome of each command of a transaction. Nil if a watched key has changed.
@@ -20,24 +20,24 @@ package enum Outcome: Hashable, Sendable {
     /// The command was applied, and changed nothing.
     case failed(CommandFailure)
 
-    /// The largest answer to one command on collections. The command stops reading at this size, and fails.
+    /// The maximum size of the answer to one collection command. The command stops reading at this size, and fails.
     package static let bytesMax: Int = 64 << 20
-    /// An answer with a value of the greatest length may be this much larger.
+    /// How far an answer may exceed `bytesMax` if it holds a value of the maximum length.
     package static let excessBytes: Int = 128 << 10
-    /// The same for all answers of a transaction that writes, which every replica keeps for a retry.
+    /// The maximum total size of the answers of a transaction that writes. Every replica keeps them for a retry.
     package static let transactionBytesMax: Int = 8 << 20
 
     package static func values(_ strings: [Bytes?]) -> Outcome { .values(StringList(strings)) }
 }
 
-/// Collects an answer, and says when it has become too long.
+/// Builds an answer, and tracks whether it has exceeded `Outcome.bytesMax`.
 struct BoundedAnswer {
     private var strings: StringList.Builder
     private var byteCount = 0
 
     init(expecting count: Int = 0) { strings = StringList.Builder(expecting: count) }
 
-    /// What a value counts. The longest one leaves room for its field or its ID, so that it can be read at all.
+    /// The bytes that a value counts toward the limit. They are capped, so that the longest value still fits together with its field or ID.
     static func byteCount(of valueBytes: Int) -> Int { min(valueBytes, Outcome.bytesMax - Outcome.excessBytes) + 16 }
 
     var isTooLong: Bool { byteCount > Outcome.bytesMax }
@@ -55,11 +55,11 @@ struct BoundedAnswer {
         strings.append(copying: value)
     }
 
-    /// Appends the name in the subkey of a field or a member.
+    /// Appends the field or member name that `subkey` contains.
     mutating func append(nameAt subkey: Bytes) { subkey.withUnsafeBytes { append(copying: MemberSubkey.member(inPlace: $0)) } }
 }
 
-/// The byte form of an outcome. It is sent to the client's node, and kept in the session's record in the table. Numbers are little-endian,
+/// The encoding of an outcome. It is sent to the client's node, and kept in the session's record in the table. Numbers are little-endian,
 /// and counts are varints. An optional is 0, or its length + 1 and its bytes.
 ///
 ///     version u8: 1, kind u8, then by kind:
@@ -71,13 +71,13 @@ struct BoundedAnswer {
 ///     6  page     next u64, count of keys; each key: a count of bytes and the bytes
 ///     7  type     optional, UTF-8
 ///     8  failed   failure u8, as numbered in `CommandFailure`
-///     9  integers count; each 0 u8 for nil, or 1 u8 and i64. Only commands of feature level 2 have it, and the next one
+///     9  integers count; each 0 u8 for nil, or 1 u8 and i64. This kind and the next need feature level 2
 ///     10 transaction  0 u8 if a watched key has changed; or 1 u8, count, and each outcome in this form
 ///     11 items    count, and each outcome in this form; four levels deep at most, and one more in a transaction
 extension Outcome: ByteForm {
     package static let version: UInt8 = 1
 
-    /// The size that counts towards limits on memory: about the size in bytes. It is the same on every replica.
+    /// The approximate size in bytes, as counted toward memory limits. It is the same on every replica.
     package var byteCount: Int {
         switch self {
         case .done, .integer, .type, .failed, .set(_, nil), .value(nil): 16
@@ -156,11 +156,11 @@ extension Outcome: ByteForm {
     }
 
     private static func parts(from reader: inout ByteReader, depth: Int) throws(CodingError) -> [Outcome] {
-        // A forged answer must not take the reader's stack.
+        // Limit the depth, so that a forged answer can't overflow the stack.
         guard depth < depthMax else { throw .malformed("answers in answers") }
         return try reader.readList { (reader) throws(CodingError) in
             let outcome = try Outcome(from: &reader, depth: depth + 1)
-            // Nil also stands for a list that does not exist.
+            // `transaction(nil)` may be nested, since it also represents a null array.
             if case .transaction(_?) = outcome { throw .malformed("a transaction in another one") }
             return outcome
         }

@@ -1,8 +1,8 @@
 import DecreeRows
 
-/// A list of strings in its byte form. A million arrays would take a good part of a second to copy or to free.
+/// A list of strings kept in encoded form, in one buffer. A million separate arrays would take a good part of a second to copy or free.
 struct PackedStrings: RandomAccessCollection, Equatable, Sendable {
-    /// Each string behind its length.
+    /// The strings, each prefixed by its length.
     private var bytes: Bytes = []
     private var ranges: [Range<Int>] = []
 

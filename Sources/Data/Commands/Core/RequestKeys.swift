@@ -1,23 +1,23 @@
 package import DecreeRESP
 package import DecreeRows
 
-/// The keys that a request uses, as its client names them. ACLs and `COMMAND GETKEYS` go by these, before the request is carried out.
+/// The keys that a request uses, as the client named them. ACL checks and `COMMAND GETKEYS` use them without running the request.
 package struct RequestKeys {
     package private(set) var uses: [KeyUse] = []
-    /// Patterns by which it reads further keys.
+    /// Patterns for additional keys that the request reads.
     package private(set) var patterns: [Bytes] = []
-    /// Those of the first uses, which the description's positions have given.
+    /// The flags of the leading `uses`, which were found from the key positions in the command's description.
     private var describedFlags: [[KeyPositions.Access]] = []
 
-    /// As Redis describes the use of a key.
+    /// Returns Redis's key flags for `uses[index]`.
     package func flags(at index: Int) -> [KeyPositions.Access] {
         guard index >= describedFlags.count else { return describedFlags[index].filter { $0 != .variable } }
         let access: KeyUse.Access = uses[index].access
         return access == .readWrite ? [.readWrite, .access, .update] : access == .write ? [.overwrite, .update] : [.readOnly, .access]
     }
 
-    /// `command` is nil for one that the gateway defines. If options decide on the keys, the parsed operation says which they are. A request that
-    /// can't be parsed is never carried out, so the description's positions are enough.
+    /// Finds a request's keys. `command` is nil for a command that the gateway defines. If options determine the keys, they are taken from
+    /// the parsed operation. A request that fails to parse never runs, so the description's positions suffice for it.
     package init(_ description: CommandDescription, _ command: DataCommand?, _ arguments: Arguments) {
         let runs = description.keys.runs.filter { !$0.access.contains(.notKey) }
         let isVariable = runs.contains { $0.access.contains(.variable) || $0.isAfterStreams }
@@ -31,7 +31,7 @@ package struct RequestKeys {
         }
         guard let operation else { return }
         patterns = operation.keyPatterns.filter { $0.contains(UInt8(ascii: "*")) }
-        // As in Redis, `XREADGROUP` needs only the right to read.
+        // As in Redis, `XREADGROUP` needs only read permission.
         let streams = runs.first(where: \.isAfterStreams)
         let fixed = uses
         uses += operation.keyUses.map { KeyUse(key: Database.name(of: $0.key), access: streams?.rights ?? $0.access) }
@@ -52,7 +52,7 @@ extension KeyPositions.Run {
         return Array(stride(from: first + 1, to: arguments.count, by: step).prefix(max(0, count)))
     }
 
-    /// Asking whether a key exists, or for its size, needs no right to its value.
+    /// The ACL permissions that these keys need. Checking a key's existence or size needs no read permission.
     fileprivate var rights: KeyUse.Access {
         let writes = access.contains { $0 == .insert || $0 == .update || $0 == .delete }
         return (access.contains(.access) ? KeyUse.Access.read : []).union(writes ? .write : [])

@@ -3,14 +3,14 @@ import DecreeRows
 /// The TTL that a command gives to a key or to a field.
 package enum TimeToLive: Hashable, Sendable {
     case unlimited
-    /// The key keeps the time that it has.
+    /// The key keeps its current TTL.
     case unchanged
-    /// In milliseconds of the log's time, from the command on. The key is deleted at once if this is not above 0.
+    /// Milliseconds of log time, relative to the command. If this is 0 or less, the key is deleted immediately.
     case milliseconds(Int64)
     /// In milliseconds since 1970.
     case until(Int64)
 
-    /// When the key expires if it is written at `time`. Nil if that is not in the future.
+    /// Returns the expiry of a key written at `time`, or nil if it would already have expired.
     func expiry(at time: UInt64) -> Expiry? {
         switch self {
         case .unlimited: return .never
@@ -22,17 +22,17 @@ package enum TimeToLive: Hashable, Sendable {
         }
     }
 
-    /// The same as a time since 1970, for a command that runs at `time`.
+    /// Converts a relative TTL to a time since 1970, for a command that runs at `time`.
     func anchored(at time: UInt64) -> TimeToLive {
         guard case .milliseconds(let span) = self else { return self }
         let (sum, overflows) = Int64(clamping: time).addingReportingOverflow(span)
         return .until(overflows ? .max : sum)
     }
 
-    /// SQLite's integers have a sign.
+    /// SQLite's integers are signed.
     private static let timeMax = UInt64(Int64.max)
 
-    /// As an option of `SET` or `GETEX`.
+    /// Returns the TTL as an option of `SET` or `GETEX`.
     func words(unlimited: CommandText = "") -> CommandText {
         switch self {
         case .unlimited: unlimited
@@ -43,8 +43,7 @@ package enum TimeToLive: Hashable, Sendable {
     }
 }
 
-/// Under which condition `EXPIRE` and its relatives change a key's expiry. A key that does not expire counts as one that expires in an
-/// infinite time.
+/// The condition under which `EXPIRE` and related commands change a key's expiry. A key without a TTL counts as having an infinite one.
 package enum ExpiryCondition: UInt8, Hashable, Sendable {
     case always
     /// Redis `NX`.
@@ -84,6 +83,6 @@ package enum ExpiryCondition: UInt8, Hashable, Sendable {
 }
 
 extension Int64 {
-    /// Rounds milliseconds as Redis does for `TTL`. A negative number says why there is no time, and stays as it is.
+    /// Converts milliseconds to seconds, rounding as Redis does for `TTL`. Negative numbers are status codes, and stay unchanged.
     var inSeconds: Int64 { self < 0 ? self : self / 1000 + (self % 1000 >= 500 ? 1 : 0) }
 }

@@ -1,20 +1,21 @@
 import DecreeHashing
 import DecreeRESP
 
-/// The cursor of `HSCAN`, `SSCAN` and `ZSCAN`, as a client has it (docs/internals/collections.md).
+/// The client-facing cursor of `HSCAN`, `SSCAN` and `ZSCAN` (docs/internals/collections.md).
 ///
-/// A shard pages by 64-bit hashes, which many clients can't keep. So a client gets a *bucket*: the upper 40 bits of a hash. The node that parses the
-/// request translates both ways, so log entries and messages are the same in every release.
+/// A shard pages by 64-bit hashes, which many clients can't represent. So a client gets a *bucket*: the upper 40 bits of a hash. The node
+/// that parses the request converts both ways, so log entries and messages are the same in every release.
 struct MemberCursor {
     private static let shift: UInt64 = 24
-    /// Lua prints 14 digits of a number. Cursors from here on are whole hashes, as releases up to 0.3.0 give them.
+    /// Cursors stay below this, since Lua prints only 14 digits. Larger cursors are full hashes, as returned by releases up to 0.3.0.
     private static let bucketCount: UInt64 = 1 << 40
-    /// More members than this do not share a bucket by chance.
+    /// The minimum page size. It is very unlikely that more members than this share a bucket.
     private static let countMin: Int64 = 3
 
     /// The lowest hash of the page.
     let hash: UInt64
-    /// A scan by whole hashes stays one. An older node starts over at a bucket, so a scan that alternates between releases would never end.
+    /// Whether the cursor is a bucket. A scan that uses full hashes keeps using them: an older node restarts the scan when given a bucket,
+    /// so a scan that alternates between releases would never end.
     private let isBucket: Bool
 
     init(_ number: UInt64) {
@@ -22,17 +23,17 @@ struct MemberCursor {
         hash = isBucket ? number << Self.shift : number
     }
 
-    /// How many members the shard has to look at, so that about `count` remain without the last bucket.
+    /// Returns how many members the shard must examine, so that about `count` remain after the last bucket is dropped.
     func memberCount(for count: Int64) -> Int64 { isBucket ? min(max(count, Self.countMin), .max - 1) + 1 : count }
 
-    /// Leaves the page's last bucket to the next page, since the shard may have stopped within it.
+    /// Returns the reply form. It defers the page's last bucket to the next page, since the shard may have stopped within that bucket.
     func form(itemsOfMember: Int) -> ReplyForm {
         ReplyForm { outcome in
             guard case .page(let next, var items) = outcome else { return nil }
             guard next != 0 else { return ReplyForm.page.reply(to: outcome) }
             let bucket: UInt64 = (next - 1) >> Self.shift
             guard isBucket, bucket > hash >> Self.shift else {
-                // Only a whole hash gets past a bucket that fills a page. One that looks like a bucket would skip members.
+                // Only a full hash gets past a bucket that fills a page. A hash small enough to look like a bucket would skip members.
                 return next >= Self.bucketCount
                     ? ReplyForm.page.reply(to: outcome) : .error("ERR too many members have nearly the same hash: scan with a larger COUNT")
             }

@@ -1,10 +1,10 @@
 import DecreeRandomness
 import DecreeRows
 
-/// Draws members, each equally likely, at a cost that does not grow with their number. The same seed draws the same ones on every replica.
+/// Samples members uniformly, at a cost independent of the collection's size. The same seed draws the same members on every replica.
 ///
-/// This is rejection sampling. It chooses a random window over the hashes, wide enough for a few members, and a random position among more
-/// than the window has members. An empty position means another try. So a member is as likely as any other, however close its neighbours are.
+/// It uses rejection sampling: it picks a random window of hashes, wide enough for a few members, and a random position out of more
+/// positions than the window has members. If the position is empty, it retries. So hash spacing does not bias the choice.
 struct MemberDraw {
     private static let readPerBatchMax: UInt64 = 256
     private static let expected: UInt64 = 8
@@ -16,11 +16,11 @@ struct MemberDraw {
     private let due: Set<Bytes>
     private let withValues: Bool
     private var random: SplitMix64
-    /// All members, if there are few, or few that are not due, or few for the number of draws.
+    /// All members, cached if there are few in total, few unexpired ones, or few relative to the number of draws.
     private var few: [Element]?
     private var readsAll: Bool { collection.count <= Self.readPerBatchMax || due.count > Int(clamping: collection.count / 2) }
 
-    /// `due` are the subkeys of fields that have expired. Without `withValues`, the drawn elements have empty values.
+    /// `due` holds the subkeys of expired fields. If `withValues` is false, the drawn elements have empty values.
     init(_ collection: Collection, without due: Set<Bytes> = [], seed: UInt64, withValues: Bool) {
         self.withValues = withValues
         (self.collection, self.due, random) = (collection, due, SplitMix64(seed: seed))
@@ -33,7 +33,7 @@ struct MemberDraw {
             return all.isEmpty ? nil : all[random.number(below: all.count)]
         }
         let width = UInt64.max / collection.count * Self.expected
-        // A collection whose count is wrong has no members to find.
+        // Bound the retries: a collection with a wrong count may have no members to find.
         for _ in 0..<10_000 {
             let start = random.next()
             let position = random.number(below: Self.positions)
@@ -49,16 +49,16 @@ struct MemberDraw {
         return nil
     }
 
-    /// Nil if that is more than an answer may have.
+    /// Draws `count` members with repetition. Returns nil if they exceed the answer limit.
     mutating func repeatedly(_ count: Int, from rows: some ReadableRows, in context: OperationContext) throws -> [Element]? {
         guard count <= Outcome.bytesMax / 16 else { return nil }
         var budget: AnswerBudget = context.budget
-        // Each draw would read dozens of members.
+        // Read all members once, since each draw would otherwise read dozens.
         if context.rules >= .fifth, isMuch(count) { few = try all(from: rows, toDraw: count, budget) }
         var drawn: [Element] = []
         var byteCount: Int = 0
         while drawn.count < count, let element = try next(from: rows) {
-            // This needs no feature level. Either the remaining draws read nothing, or any `WorkLimit` is used up by now.
+            // This early exit needs no feature level: either the remaining draws read nothing, or any `WorkLimit` is used up by now.
             byteCount += BoundedAnswer.byteCount(of: Self.byteCount(of: element) - Self.itemBytes)
             guard byteCount <= Outcome.bytesMax else { return nil }
             try budget.spend(Self.byteCount(of: element))
@@ -91,12 +91,12 @@ struct MemberDraw {
 
     private func trimmed(_ element: Element) -> Element { withValues ? element : Element(subkey: element.subkey, value: []) }
 
-    /// What an element takes of an answer at least.
+    /// The minimum size of an element in an answer.
     private static func byteCount(of element: Element) -> Int {
         itemBytes + MemberSubkey.memberLength(element.subkey) + element.value.count
     }
 
-    /// Spends for each member what `count` draws take of it on average.
+    /// Reads all unexpired members. For each, it charges `budget` with that member's expected share of `count` draws.
     private func all(from rows: some ReadableRows, toDraw count: Int = 0, _ budget: AnswerBudget = .unlimited) throws -> [Element] {
         var budget: AnswerBudget = budget
         var all: [Element] = []

@@ -1,9 +1,9 @@
 import DecreeRows
 
-/// The order in which the members of a small hash or set were added (docs/internals/collections.md, "Small collections").
+/// The insertion order of a small hash or set (docs/internals/collections.md, "Small collections").
 ///
-/// The text has an entry for each member, in the order of their subkeys. An entry is five digits of base 32, from `0` to `O`: three for the
-/// upper 15 bits of the member's hash, and two for its position. A set of integers has no entries, since a read sorts it.
+/// `text` has an entry for each member, sorted by subkey. An entry is five base-32 digits, from `0` to `O`: three for the upper 15 bits of
+/// the member's hash, and two for its position. A set of integers has no entries, since it is sorted when read.
 struct MemberOrder {
     private(set) var text: Bytes
 
@@ -14,7 +14,7 @@ struct MemberOrder {
 
     var count: Int { text.count / Self.entryBytes }
 
-    /// The index that a member's entry has, or gets. Only where entries share its prefix do the elements have to tell.
+    /// Returns the index of a member's entry, or where to insert it. It reads elements only if other entries have the same hash prefix.
     func index(of subkey: Bytes, isNew: Bool, in collection: Collection, _ rows: some ReadableRows) throws -> Int {
         let wanted: Int = Self.prefix(of: subkey)
         var first: Int = 0
@@ -34,14 +34,14 @@ struct MemberOrder {
         let number: Int = Self.prefix(of: subkey) << 10 | position
         var entry: UInt64 = 0
         for place in 0..<Self.entryBytes { entry = entry << 8 | UInt64(Self.digit(number >> (5 * place))) }
-        // A doubled capacity would be too large for the allocator's quick path.
+        // Reserve the exact size: a doubled capacity would be too large for the allocator's fast path.
         text.reserveCapacity(text.count + Self.entryBytes)
         withUnsafeBytes(of: entry.littleEndian) {
             text.insert(contentsOf: UnsafeRawBufferPointer(rebasing: $0[..<Self.entryBytes]), at: index * Self.entryBytes)
         }
     }
 
-    /// The members that were added later move up by one position.
+    /// Removes an entry, and decrements the positions of the members that were added later.
     mutating func remove(at index: Int) {
         // The two digits of a position compare as one number.
         let removed = Int(text[index * Self.entryBytes + 3]) << 8 | Int(text[index * Self.entryBytes + 4])
@@ -51,7 +51,7 @@ struct MemberOrder {
             for other in 0..<count {
                 let offset: Int = other &* Self.entryBytes &+ 3
                 let digits = UInt16(bigEndian: text.loadUnaligned(fromByteOffset: offset, as: UInt16.self))
-                // Below a last digit `0`, the first digit goes down, and the last becomes the highest.
+                // Decrement with a borrow: if the last digit is `0`, it becomes the highest digit, and the first digit goes down.
                 let step: UInt16 = digits & 0xFF == UInt16(Self.digit(0)) ? 256 - 31 : 1
                 let next: UInt16 = digits &- (digits > removed ? step : 0)
                 text.storeBytes(of: next.bigEndian, toByteOffset: offset, as: UInt16.self)
@@ -59,7 +59,7 @@ struct MemberOrder {
         }
     }
 
-    /// Fills in the index of the member at each position. False unless each position occurs once: the text may come from another node.
+    /// Sets `indexes[position]` to each member's index. Returns false unless each position occurs once: `text` may come from another node.
     func fill(indexes: UnsafeMutableBufferPointer<Int16>) -> Bool {
         guard indexes.count == count else { return false }
         indexes.initialize(repeating: -1)
@@ -85,7 +85,8 @@ struct MemberOrder {
 }
 
 extension OpenCollection {
-    /// Counts a new field or member, before its element is written. A collection that outgrows its order does not get it back.
+    /// Counts a new field or member and adds it to the order, before its element is written. A collection that grows too large loses its
+    /// order for good.
     mutating func countMember(at subkey: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws {
         defer { header.count += 1 }
         if header.count == 0, context.isFourthLevel { header.order = [] }
@@ -104,7 +105,7 @@ extension OpenCollection {
         header.order = order.text
     }
 
-    /// An order that lacks the member is dropped.
+    /// Removes a member from the order. An order that lacks the member is dropped.
     mutating func removeFromOrder(_ subkey: Bytes, in rows: some ReadableRows) throws {
         guard header.order?.isEmpty == false, let text = header.order.take() else { return }
         var order = MemberOrder(text: text)

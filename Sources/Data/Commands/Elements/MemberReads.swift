@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// Returns the number of elements, as clients count them.
+/// Returns the number of elements that clients see.
 struct Count: ReadOperation {
     var key: Key = []
     var kind: Collection.Kind = .hash
@@ -87,7 +87,7 @@ struct MemberScan: ReadOperation {
         coder.trailingString(&pattern)
     }
 
-    /// A page ends after all members with the same hash, since the next page begins with the following hash.
+    /// A page never splits members with the same hash, since the next page begins at the following hash.
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let collection = try rows.collection(of: key, kind) else { return .page(next: 0, keys: []) }
         let limit = min(max(Int(clamping: count), 1), scanCountMax)
@@ -132,7 +132,7 @@ struct RandomMembers: ReadOperation {
     /// A negative count allows the same member several times.
     var count: Int64 = 1
     var withValues: Bool = false
-    /// The request has no count, and the outcome is one value.
+    /// Whether the request had no count, so that the outcome is a single value.
     var isSingle: Bool = false
 
     static let commands: [DataCommand] = [

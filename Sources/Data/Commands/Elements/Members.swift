@@ -2,8 +2,8 @@ import DecreeHashing
 import DecreeRESP
 import DecreeRows
 
-/// The subkeys of the fields of a hash, and of the members of a set or a sorted set. They are ordered by their hashes, so a scan's cursor is a
-/// number, and a random member is found without counting.
+/// Builds and parses the subkeys of hash fields and of set or sorted set members. They sort by the member's hash, so a scan cursor is a
+/// number, and a random member can be found without counting.
 package enum MemberSubkey {
     package static var tag: UInt8 { 1 }
     static let all = ElementRange(under: [tag])
@@ -22,7 +22,7 @@ package enum MemberSubkey {
 }
 
 extension ReadableRows {
-    /// Nil for each name that is not a member.
+    /// Returns each member's value, or nil for a name that is not a member.
     func memberValues(_ members: [Bytes], of key: Key, _ kind: Collection.Kind, budget: AnswerBudget = .unlimited) throws -> [Bytes?] {
         guard let collection = try collection(of: key, kind) else { return members.map { _ in nil } }
         let due = try dueFields(of: collection)
@@ -37,10 +37,10 @@ extension ReadableRows {
         }
     }
 
-    /// The element of a member, also of a field that is due.
+    /// Returns a member's element, even if it is an expired field.
     func member(_ name: Bytes, of collection: Collection) throws -> Element? { try wholeElement(MemberSubkey.of(name), of: collection) }
 
-    /// The element of the range that has `index` others before it. It reads all of those.
+    /// Returns the element at `index` within the range. It reads all elements before that one.
     func element(atIndex index: UInt64, in range: ElementRange, of collection: Collection, expected: Int = ElementPages.firstLimit) throws
         -> Element?
     {
@@ -53,7 +53,7 @@ extension ReadableRows {
         return found
     }
 
-    /// Up to `limit` elements, which is at least 1. Unlike `elements`, it reads them in pages.
+    /// Returns up to `limit` elements; `limit` must be at least 1. Unlike `elements`, it reads them in pages.
     func allElements(in range: ElementRange, of collection: Collection, limit: Int = .max) throws -> [Element] {
         var all: [Element] = []
         try forEachElement(in: range, of: collection) {
@@ -65,7 +65,7 @@ extension ReadableRows {
 }
 
 extension CommandRequest {
-    /// `[LIMIT limit]` at the end of `SINTERCARD` and `ZINTERCARD`. 0 is no limit.
+    /// Parses the `[LIMIT limit]` that ends `SINTERCARD` and `ZINTERCARD`. 0 means no limit.
     func cardinalityLimit(at index: Int) throws(RequestError) -> Int64 {
         guard index < count else { return 0 }
         guard index + 2 == count, isWord(index, "LIMIT") else { throw .syntax }

@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// Returns something for each name: the value of a field, the score of a member, or for a set 1 if it has the member and otherwise 0.
+/// Looks up members by name. For each, it returns the value in a hash, the score in a sorted set, or 1 or 0 for membership in a set.
 struct GetMembers: ReadOperation {
     var key: Key = []
     var kind: Collection.Kind = .hash

@@ -1,20 +1,20 @@
 import DecreeRows
 
-/// A collection while a command changes it. Its elements change at once. Its key's row, and a sorted set's boundaries, follow with `finish`.
+/// A collection that a command is changing. Elements are written immediately; the key's row and any rank boundaries only by `finish`.
 struct OpenCollection {
     let key: [UInt8]
     var header: Collection
-    /// A lower bound for the entries of a sorted set. Without it, each removal would scan past all earlier removals of its command again.
+    /// A lower bound on a sorted set's entries. Without it, each removal would rescan the entries that the same command already removed.
     var lowestEntry: [UInt8] = []
-    /// Changes of a sorted set that its boundaries lack until `finish`.
+    /// Sorted set changes that `finish` still has to apply to the rank boundaries.
     var rankChanges: [RankIndex.Change] = []
-    /// TTLs of a hash's fields have changed. Until `finish`, its details are only a lower bound of the earliest one.
+    /// Whether any field TTL has changed. If so, the hash's `details` are only a lower bound on the earliest expiry until `finish`.
     var hasOtherExpiry: Bool = false
-    /// The key has no row yet.
+    /// Whether the key has no row yet.
     private let isNew: Bool
     private var isChanged = false
 
-    /// Nil if the key does not exist. Throws `WrongKind` if it has another kind of value.
+    /// Opens an existing collection. Returns nil if the key does not exist. Throws `WrongKind` if it holds another type.
     init?(existing key: [UInt8], _ kind: Collection.Kind, in rows: borrowing some ReadableRows) throws {
         guard let header = try rows.collection(of: key, kind) else { return nil }
         self.key = key
@@ -22,7 +22,7 @@ struct OpenCollection {
         isNew = false
     }
 
-    /// The collection is made where the key does not exist.
+    /// Opens the collection, or starts a new one if the key does not exist.
     init(_ key: [UInt8], _ kind: Collection.Kind, in rows: borrowing some ReadableRows) throws {
         self.key = key
         let existing = try rows.collection(of: key, kind)
@@ -30,7 +30,7 @@ struct OpenCollection {
         isNew = existing == nil
     }
 
-    /// Replaces the value that the key has.
+    /// Deletes the key's current value, and starts a new collection.
     init(replacing key: [UInt8], _ kind: Collection.Kind, in rows: inout some Rows) throws {
         _ = try rows.remove(key)
         self.key = key
@@ -38,7 +38,7 @@ struct OpenCollection {
         isNew = true
     }
 
-    /// A collection that is built in several steps. The key keeps its value, which may be one of the sources, until `finishDraft`.
+    /// Opens a collection that is built over several steps. The key keeps its value, which may be one of the sources, until `finishDraft`.
     init(draft progress: WriteProgress, _ kind: Collection.Kind, for key: Key, in rows: inout some Rows) {
         self.key = key
         header = progress.draft ?? Collection(kind: kind, id: rows.reserveCollection())
@@ -47,13 +47,13 @@ struct OpenCollection {
         hasOtherExpiry = kind == .hash && !header.details.isEmpty
     }
 
-    /// Replaces the key's value and TTL.
+    /// Stores the draft, replacing the key's value and TTL.
     func finishDraft(in rows: inout some Rows, expiry: Expiry = .never, slot: UInt64) throws {
         _ = try rows.remove(key)
         try finish(in: &rows, expiry: expiry, slot: slot)
     }
 
-    /// `old` is what stands there now; nil if nothing does.
+    /// Writes an element. `old` is its current value, or nil if it is new.
     mutating func put(_ value: [UInt8], at subkey: [UInt8], insteadOf old: [UInt8]?, in rows: inout some Rows) throws {
         header.hash = header.hash &- (old.map { Element.checksum(subkey, $0) } ?? 0) &+ Element.checksum(subkey, value)
         isChanged = true
@@ -68,10 +68,10 @@ struct OpenCollection {
         try rows.removeElement(at: element.subkey, of: header.id)
     }
 
-    /// The key's row is written although no element has changed.
+    /// Makes `finish` write the key's row even if no element has changed.
     mutating func touch() { isChanged = true }
 
-    /// Writes the key's row. A collection without elements goes, unless it is a stream.
+    /// Writes the key's row. An empty collection is deleted, unless it is a stream.
     func finish(in rows: inout some Rows, expiry: Expiry = .unchanged, slot: UInt64) throws {
         guard isChanged else { return }
         if header.count == 0, header.kind != .stream {
@@ -90,7 +90,7 @@ struct OpenCollection {
     }
 }
 
-/// What the removal of an element needs. A command that removes many must not hold their values.
+/// The data needed to remove an element. It omits the value, so that a command that removes many elements need not keep them in memory.
 struct ElementRemoval {
     let subkey: Bytes
     let checksum: UInt64
@@ -102,7 +102,7 @@ struct ElementRemoval {
 }
 
 extension ReadableRows {
-    /// Nil if the key does not exist. Throws `WrongKind` if it has another kind of value.
+    /// Returns the key's collection, or nil if the key does not exist. Throws `WrongKind` if it holds another type.
     func collection(of key: [UInt8], _ kind: Collection.Kind) throws -> Collection? {
         guard let found = try collection(of: key) else { return nil }
         guard found.kind == kind else { throw WrongKind() }
@@ -111,7 +111,7 @@ extension ReadableRows {
 
     func element(_ subkey: [UInt8], of collection: Collection) throws -> [UInt8]? { try element(at: subkey, of: collection.id) }
 
-    /// The value together with its subkey, as a removal needs it.
+    /// Returns the value together with its subkey, as `remove` needs it.
     func wholeElement(_ subkey: [UInt8], of collection: Collection) throws -> Element? {
         try element(subkey, of: collection).map { Element(subkey: subkey, value: $0) }
     }
@@ -131,7 +131,7 @@ extension ReadableRows {
     }
 }
 
-/// Reads the elements of a range a bounded number at a time, and more with each page. Those that were read may be changed meanwhile.
+/// Reads a range of elements in bounded pages of growing size. Elements that were already read may be changed between pages.
 struct ElementPages {
     private let collection: UInt64
     private var rest: ElementRange
@@ -140,7 +140,7 @@ struct ElementPages {
 
     static let firstLimit = 32
     private static let limitMax = 1024
-    /// A page is about this large at most, if its elements are as large as those before.
+    /// The approximate maximum size of a page, assuming that its elements are as large as those of the previous page.
     private static let bytesMax: Int = 4 << 20
 
     init(_ range: ElementRange, of collection: Collection, expected: Int = firstLimit) {
@@ -149,7 +149,7 @@ struct ElementPages {
         rest = range
     }
 
-    /// Empty at the end.
+    /// Returns the next page, or an empty array at the end.
     mutating func next(from rows: some ReadableRows) throws -> [Element] {
         guard !isAtEnd, !rest.isEmpty else { return [] }
         let page = try rows.elements(in: rest, of: collection, limit: limit)

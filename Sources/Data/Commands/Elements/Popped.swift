@@ -1,7 +1,7 @@
 import DecreeRESP
 package import DecreeRows
 
-/// What a pop has taken, and from which of its keys.
+/// The values that a pop removed, and the index of the key that they came from.
 struct Popped {
     /// The outcome if none of the keys exists.
     static let nothing: Outcome = .items([])
@@ -13,7 +13,7 @@ struct Popped {
 }
 
 extension Popped {
-    /// Nil if the outcome is not that of a pop from one of these keys.
+    /// Returns nil unless `outcome` is that of a pop from one of `keys`.
     init?(_ outcome: Outcome, from keys: [Key]) {
         guard case .items(let parts) = outcome, parts.count == 2, case .integer(let index) = parts[0], case .values(let values) = parts[1],
             keys.indices.contains(Int(clamping: index))
@@ -28,12 +28,12 @@ package protocol PopOperation: WriteOperation {
 }
 
 extension PopOperation {
-    /// Nil if it has taken nothing.
+    /// Returns the key that was popped from, or nil if nothing was popped.
     package func source(of outcome: Outcome) -> Key? { Popped(outcome, from: keys).flatMap { $0.values.isEmpty ? nil : keys[$0.keyIndex] } }
 }
 
 extension ReplyForm {
-    /// `make` gets the key as the client names it, and what was taken.
+    /// The reply form of a pop. `make` gets the key as the client named it, and the popped values.
     static func popped(
         from keys: [Key], else nothing: Reply = .nullArray, _ make: @escaping @Sendable (Bytes, [Bytes?]) -> Reply?
     ) -> ReplyForm {

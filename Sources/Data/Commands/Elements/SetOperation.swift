@@ -1,15 +1,15 @@
 import DecreeRows
 
-/// How sets and sorted sets are combined. The numbers are part of the log's format. A source is nil if its key does not exist.
+/// How sets and sorted sets are combined. The raw values are part of the log format. A source is nil if its key does not exist.
 enum SetOperation: Int64, Hashable, Sendable {
     case union = 0
     case intersection = 1
     case difference = 2
 
-    /// As in `SINTER` and `ZINTERSTORE`.
+    /// The part of the command's name, as in `SINTER` and `ZINTERSTORE`.
     var word: String { self == .union ? "union" : self == .intersection ? "inter" : "diff" }
 
-    /// The sources among whose members the result is found.
+    /// Returns the sources that must be scanned to find every member of the result.
     func scanned(of sources: [Collection?]) -> [(index: Int, source: Collection)] {
         let existing = sources.enumerated().compactMap { index, source in source.map { (index: index, source: $0) } }
         return switch self {
@@ -19,7 +19,7 @@ enum SetOperation: Int64, Hashable, Sendable {
         }
     }
 
-    /// Whether the result has a member of the scanned source at `index`.
+    /// Whether the member `subkey` of the scanned source at `index` belongs to the result.
     func includes(_ subkey: Bytes, of sources: [Collection?], at index: Int, in rows: some ReadableRows) throws -> Bool {
         guard self != .union else { return true }
         for case (let other, let source?) in sources.enumerated() where other != index {
@@ -28,7 +28,8 @@ enum SetOperation: Int64, Hashable, Sendable {
         return true
     }
 
-    /// Passes on the next members of the scanned sources, of which `progress.count` are done. Returns false if more steps are needed.
+    /// Calls `body` for the next members of the scanned sources. `progress.count` is the number of finished sources. Returns false if more
+    /// steps are needed.
     func scanSources<Base: Rows>(
         _ sources: [Collection?], isOrdered: Bool = false, _ progress: inout WriteProgress, in rows: inout Base,
         _ body: (Element, Int, inout Base) throws -> Void
@@ -48,7 +49,7 @@ enum SetOperation: Int64, Hashable, Sendable {
 }
 
 extension WriteProgress {
-    /// The next members of a small set, in the order in which a command without steps takes them. `numbers` has how many are done.
+    /// Returns the next members of a small set, in the same order as the command uses without steps. `numbers` holds how many are done.
     fileprivate mutating func orderedPage(of set: Collection, in rows: some ReadableRows, work: Int) throws -> (
         elements: [Element], isLast: Bool
     ) {

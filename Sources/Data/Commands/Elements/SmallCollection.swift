@@ -1,20 +1,21 @@
 import DecreeRows
 
-/// A collection that Redis keeps as a listpack or an intset. Redis promises no order for it, but applications rely on the one that it has.
+/// Limits and ordering for collections that Redis stores as a listpack or an intset. Redis guarantees no order for them, but applications
+/// rely on the actual one.
 ///
-/// The bounds are Valkey's defaults. They decide what replicas store and answer, so they are part of the log's format.
+/// The limits are Valkey's defaults. They decide what replicas store and answer, so they are part of the log format.
 enum SmallCollection {
     static let integersMax: Int = 512
-    /// The largest bound of any kind.
+    /// The largest member limit of any type.
     static let countMax: Int = 512
-    /// A longer member or value makes a scan take pages.
+    /// If a member or value is longer, the collection is scanned in pages.
     static let stringBytesMax: Int = 64
-    /// A read holds about this much at most to put it in order.
+    /// The approximate maximum that a read holds in memory to order a collection.
     fileprivate static let bytesMax: Int = 4 << 20
 
     static func countMax(of kind: Collection.Kind) -> Int { kind == .hash ? countMax : 128 }
 
-    /// Nil unless all items are integers.
+    /// Returns the items' indexes in ascending numeric order, or nil unless all items are integers.
     static func ascendingIndexes<Item>(of items: [Item], _ integer: (Item) -> Int64?) -> [Int]? {
         var numbers: [Int64] = []
         for item in items {
@@ -24,7 +25,7 @@ enum SmallCollection {
         return numbers.indices.sorted { numbers[$0] < numbers[$1] }
     }
 
-    /// Calls `body` for each member in Redis's order, until it returns false. `members` are all of them, in the order of their subkeys.
+    /// Calls `body` for each member in Redis's order, until it returns false. `members` must be all members, sorted by subkey.
     @inline(__always) fileprivate static func forEach(_ members: [Element], of collection: Collection, _ body: (Element) throws -> Bool)
         throws
     {
@@ -52,8 +53,8 @@ enum SmallCollection {
 }
 
 extension ReadableRows {
-    /// Calls `body` for each field of a hash or member of a set, until it returns false. Without `isOrdered`, a small collection comes by
-    /// hashes like a large one, as entries below feature level 4 need it.
+    /// Calls `body` for each hash field or set member, until it returns false. If `isOrdered` is false, a small collection is visited in
+    /// hash order like a large one, as entries below feature level 4 require.
     @inline(__always) func forEachMember(of collection: Collection, isOrdered: Bool, _ body: (Element) throws -> Bool) throws {
         var pages = ElementPages(MemberSubkey.all, of: collection)
         var members: [Element] = try pages.next(from: self)
@@ -72,14 +73,14 @@ extension ReadableRows {
         }
     }
 
-    /// All members in Redis's order, also due fields. Nil unless Redis would scan the collection in one page.
+    /// Returns all members in Redis's order, including expired fields. Returns nil unless Redis would scan the collection in one page.
     func smallMembers(of collection: Collection, in context: OperationContext) throws -> [Element]? {
         let isShort: Bool = collection.count <= SmallCollection.countMax(of: collection.kind)
         guard context.isFourthLevel, isShort || collection.kind == .set && collection.count <= SmallCollection.integersMax else {
             return nil
         }
         var members: [Element] = []
-        // Values may have megabytes, and the first long one ends the search.
+        // Start with a small page: values may be megabytes long, and the first long one ends the search.
         try forEachElement(in: MemberSubkey.all, of: collection, expected: 2) { member in
             guard max(MemberSubkey.memberLength(member.subkey), member.value.count) <= SmallCollection.stringBytesMax,
                 isShort || MemberSubkey.integer(member.subkey) != nil

@@ -1,14 +1,14 @@
 import DecreeRows
 
-/// A pop of many elements first reads all of them, and only then removes any. So it changes nothing if its answer is too large.
+/// Helpers for a pop of many elements. It reads all of them before it removes any, so it changes nothing if its answer is too large.
 ///
-/// `strings` are the answer's values. While it reads, `count` is their size. In the phase `removing` it counts the removed elements.
+/// `strings` holds the answer's values. `count` is their size while reading, and the number of removed elements in phase `removing`.
 extension WriteProgress {
     private static let removing: Int = 9
 
     var isRemoving: Bool { phase == Self.removing }
 
-    /// Whether a pop takes the usual way.
+    /// Returns whether the whole pop fits in this step, and if so, charges its work.
     mutating func isShortPop(_ wanted: Int64, from collection: Collection, work: Int) -> Bool {
         let count = Int(clamping: min(wanted, Int64(clamping: collection.count)))
         guard strings.isEmpty, count <= affordable(work) else { return false }
@@ -16,7 +16,7 @@ extension WriteProgress {
         return true
     }
 
-    /// Adds elements to the answer until it has `valueCount` values, or is too large. Returns false if the room ran out first.
+    /// Adds elements to the answer until it has `valueCount` values, or is too large. Returns false if the step's work ran out first.
     mutating func readPopped(
         _ range: ElementRange, of collection: Collection, in rows: some ReadableRows, valueCount: Int, _ values: (Element) -> [Bytes]
     ) throws -> Bool {
@@ -36,9 +36,9 @@ extension WriteProgress {
         }
     }
 
-    /// Ends the reading. Returns false if the answer is too large.
+    /// Switches from reading to removing. Returns false if the answer is too large.
     mutating func beginRemoving(in context: OperationContext) -> Bool {
-        // The outcome takes 8 bytes less for each value than `count` says, and 48 more in all.
+        // Convert `count` to the outcome's size, which is 8 bytes less per value, plus 48 bytes.
         guard count <= Outcome.bytesMax, count - 8 * strings.count + 48 <= context.answerBytesMax else { return false }
         phase = Self.removing
         count = 0

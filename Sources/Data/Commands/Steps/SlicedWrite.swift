@@ -1,14 +1,14 @@
 import DecreeRows
 
-/// A write with a list of items, which has the same effect as shorter ones with a part of the items each.
+/// A write on a list of items that can be split: applying it to each slice of the items in turn has the same effect.
 protocol SlicedWrite: WriteOperation {
     associatedtype Item
     var items: [Item] { get set }
-    /// What one item costs.
+    /// The work per item.
     var itemWork: Int { get }
-    /// How many neighbouring items belong together.
+    /// The number of adjacent items that must stay in the same slice.
     var groupCount: Int { get }
-    /// The whole outcome, from those of the parts. By default numbers add up, and lists follow each other.
+    /// Combines the slices' outcomes. By default, numbers are summed and lists are concatenated.
     func joined(_ outcomes: [Outcome]) -> Outcome
 }
 
@@ -25,15 +25,15 @@ extension SlicedWrite {
         }
     }
 
-    /// `count` items are done, with these `outcomes`.
+    /// Applies the next slice. `progress.count` is the number of items done, and `progress.outcomes` holds the slices' outcomes.
     func proceedInSlices(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard let slice: Self = nextSlice(&progress) else { return try apply(to: &rows, in: context) }
         progress.outcomes.append(try slice.apply(to: &rows, in: context))
         return progress.count < items.count ? nil : joined(progress.outcomes)
     }
 
-    /// For a write that does all or nothing. Phase 0 passes each slice to `check`, which may end the write with an outcome. Phase 1 applies
-    /// the slices of `unconditional`.
+    /// The variant for an all-or-nothing write. Phase 0 passes each slice to `check`, which may end the write with an outcome. Phase 1
+    /// applies the slices of `unconditional`.
     func proceedInSlices<Base: Rows>(
         _ progress: inout WriteProgress, on rows: inout Base, in context: OperationContext, of unconditional: Self,
         after check: (Self, inout WriteProgress, inout Base) throws -> Outcome?
@@ -47,7 +47,7 @@ extension SlicedWrite {
         return try check(slice, &progress, &rows)
     }
 
-    /// Nil if the step has room for the whole write.
+    /// Returns the next slice and charges its work. Returns nil if the whole write fits in this step.
     private func nextSlice(_ progress: inout WriteProgress) -> Self? {
         let start: Int = progress.count
         let itemCount: Int = items.count
@@ -62,7 +62,7 @@ extension SlicedWrite {
 }
 
 extension WriteProgress {
-    /// Adds the size of a part of a list to `numbers`. Returns whether the list still fits into an answer.
+    /// Adds the size of `part`, one slice of a list, to the total in `numbers`. Returns whether the list still fits in an answer.
     mutating func answerFits(with part: Outcome, in context: OperationContext) -> Bool {
         let empty: Int = Outcome.items([]).byteCount
         numbers = [(numbers.first ?? UInt64(empty)) + UInt64(part.byteCount - empty)]

@@ -1,6 +1,6 @@
 import DecreeRows
 
-/// A write that is only written as steps. Where it has to happen at once, its step has no limit.
+/// A write that implements only `proceed`. Its `apply` runs the steps without a work limit.
 protocol SteppedWrite: WriteOperation {}
 
 extension SteppedWrite {
@@ -11,7 +11,7 @@ extension SteppedWrite {
 }
 
 extension WriteOperation {
-    /// For a write whose cost shows only while it runs. If that is too much, nothing happens, the outcome is nil, and phase 1 begins.
+    /// Tries to apply a write of unknown cost. If it exceeds the step's work, this changes no rows, starts phase 1, and returns nil.
     func applyIfShort(_ progress: inout WriteProgress, to rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let limit = WorkLimit(progress.workLeft)
         defer { progress.workLeft = limit.workLeft }

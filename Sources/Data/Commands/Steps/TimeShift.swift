@@ -1,7 +1,7 @@
 package import DecreeRows
 
-/// Moves all stored times back by the same span, in steps: when keys and fields expire, and when the consumers of streams were last active.
-/// Stream IDs stay, since clients hold them. Keys keep their versions.
+/// Moves all stored times back by the same span, in steps: the expiry of keys and fields, and the activity times of stream consumers.
+/// Stream IDs are unchanged, since clients hold them. Keys keep their versions.
 package struct TimeShift {
     private let milliseconds: UInt64
 
@@ -9,10 +9,11 @@ package struct TimeShift {
 
     package init(milliseconds: UInt64) { self.milliseconds = milliseconds }
 
-    /// Returns true after the last row. `progress.count` is the id of the last row that is done, and its cursor lies within the next one.
+    /// Runs one step, and returns true after the last row. `progress.count` is the id of the last finished row, and `progress.cursor` is
+    /// the position within the next one.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
         let now: UInt64 = rows.time
-        // Expired rows have to move too, or they would exist again afterwards.
+        // Expired rows must be shifted too, or they would reappear afterwards.
         rows.forgetTime()
         defer { rows.advance(to: now) }
         while case let page = try rows.keys(after: UInt64(progress.count), limit: Self.pageSize), !page.isEmpty {
@@ -27,7 +28,7 @@ package struct TimeShift {
     /// The time 0 stands for "never".
     private func earlier(_ time: UInt64) -> UInt64 { time == 0 ? 0 : max(time.reduced(by: milliseconds), 1) }
 
-    /// Returns false if the key needs another step. Its own expiry moves in the last one.
+    /// Shifts one key's times. Returns false if the key needs another step. The key's own expiry is shifted in the last step.
     private func shift(_ key: Key, _ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
         progress.workLeft -= Work.lookUp
         guard let state = try rows.state(of: key) else { return true }

@@ -1,13 +1,13 @@
 package import DecreeRows
 
-/// How far a write has come that takes several steps (docs/internals/long-commands.md). It is stored between two steps. Each operation
-/// says what the fields mean for it.
+/// The progress of a write that takes several steps (docs/internals/long-commands.md). It is stored between steps. Each operation defines
+/// what the fields mean for it.
 package struct WriteProgress: Hashable, Sendable {
-    /// The `Work` that the present step may still do. It is not stored.
+    /// The `Work` that the current step may still do. It is not stored.
     package var workLeft: Int
     var phase: Int = 0
     var count: Int = 0
-    /// The last element that `scan` has passed on.
+    /// The subkey of the last element that `scan` visited.
     var cursor: Bytes?
     var numbers: [UInt64] = []
     var strings: [Bytes] = []
@@ -17,11 +17,11 @@ package struct WriteProgress: Hashable, Sendable {
 
     package init(workLeft: Int) { self.workLeft = workLeft }
 
-    /// How many items of this cost the step takes. At least one, so that every step advances.
+    /// Returns how many items costing `work` each fit in this step. It is at least 1, so that every step makes progress.
     func affordable(_ work: Int) -> Int { max(1, workLeft / work) }
 
-    /// Passes on the elements of the range after the cursor, until `body` returns false. `work` is what `body` costs. Returns false if the
-    /// room ran out first; otherwise the cursor is ready for another range.
+    /// Calls `body` for each element of the range after the cursor, until it returns false. `work` is the cost of one call. Returns false
+    /// if the step's work ran out first; otherwise it resets the cursor for another range.
     mutating func scan(
         _ range: ElementRange, of collection: Collection, in rows: some ReadableRows, work: Int = 0, expected: Int = 4,
         atLeast least: Int = 1, _ body: (Element) throws -> Bool
@@ -38,7 +38,7 @@ package struct WriteProgress: Hashable, Sendable {
         return !isCut
     }
 
-    /// The same as an array, for a caller that changes the rows. It ends after `limit` elements, which is at least 1.
+    /// Like `scan`, but returns an array, for a caller that changes the rows. It stops after `limit` elements; `limit` must be at least 1.
     mutating func page(
         of range: ElementRange, _ collection: Collection, in rows: some ReadableRows, work: Int, limit: Int = .max
     ) throws -> (elements: [Element], isLast: Bool) {
@@ -50,7 +50,7 @@ package struct WriteProgress: Hashable, Sendable {
         return (elements, isLast)
     }
 
-    /// The first elements of the range, for their removal. The next step finds the following ones at the beginning.
+    /// Returns the first elements of the range, for the caller to remove. No cursor is kept: the next step finds the rest at the start.
     mutating func removals(
         in range: ElementRange, of collection: Collection, _ rows: some ReadableRows, limit: Int, atLeast least: Int = 1
     ) throws -> (removals: [ElementRemoval], isLast: Bool) {
@@ -64,7 +64,7 @@ package struct WriteProgress: Hashable, Sendable {
     }
 }
 
-/// The byte form: phase and count as varints; the optional cursor; the lists of numbers u64, of strings and of outcomes; the draft's kind u8
+/// The encoding: phase and count as varints; the optional cursor; the lists of numbers u64, of strings and of outcomes; the draft's kind u8
 /// and its bytes, or 0.
 extension WriteProgress: ByteForm {
     package var byteCount: Int { strings.reduce(256) { $0 + $1.count + 2 } }
