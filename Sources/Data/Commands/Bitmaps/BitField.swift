@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// A number within a value, at any bit. Its highest bit comes first.
+/// An integer field at any bit offset in a value, most significant bit first.
 struct BitField: Hashable, Sendable {
     /// The position of its first bit in the value.
     var offset: UInt32 = 0
@@ -12,10 +12,10 @@ struct BitField: Hashable, Sendable {
     /// The most bytes that a field touches.
     static let byteCountMax: Int = 9
 
-    /// As in Redis, a field has up to 64 bits with a sign, and 63 without.
+    /// As in Redis, a field has up to 64 bits if signed, and 63 if unsigned.
     private var hasValidWidth: Bool { 1...(isSigned ? 64 : 63) ~= width }
 
-    /// The offset as u32, then the width as u8, with the top bit set if the field has a sign.
+    /// The encoding: the offset as u32, then the width as u8, with the top bit set for a signed field.
     mutating func operands(_ coder: inout OperandCoder) {
         var type = width | (isSigned ? 0x80 : 0)
         coder.number(&offset)
@@ -30,7 +30,7 @@ struct BitField: Hashable, Sendable {
 
     private var end: Int { Int(offset) + Int(width) }
 
-    /// Bits after the value's end are 0.
+    /// Reads the field. Bits past the end of the value are 0.
     func number(in value: StringValue) -> Int64 {
         var bits: UInt64 = 0
         for index in Int(offset) / 8..<byteCountNeeded {
@@ -41,7 +41,7 @@ struct BitField: Hashable, Sendable {
         return number(bits)
     }
 
-    /// The value has to hold the whole field.
+    /// Writes the field. The value must already be long enough.
     func store(_ number: Int64, in value: inout StringValue) {
         let start = Int(offset) / 8
         var bytes: Bytes = value.bytes(in: start..<byteCountNeeded)
@@ -62,14 +62,14 @@ struct BitField: Hashable, Sendable {
         return (last - first, index * 8 + 8 - last, 0xFF >> (8 - (last - first)))
     }
 
-    /// The number that the field's lowest bits of `bits` stand for.
+    /// Converts the lowest `width` bits of `bits` to a number, sign-extending it for a signed field.
     private func number(_ bits: UInt64) -> Int64 {
         let unused = 64 - UInt64(width)
         return isSigned ? Int64(bitPattern: bits << unused) >> unused : Int64((bits << unused) >> unused)
     }
 }
 
-/// One part of `BITFIELD`.
+/// One subcommand of `BITFIELD`.
 struct BitFieldOperation: Hashable, Sendable {
     enum Action: UInt8, Sendable {
         case get = 0
@@ -94,10 +94,10 @@ struct BitFieldOperation: Hashable, Sendable {
     var number: Int64 = 0
     var overflow: Overflow = .wrap
 
-    /// The shortest value that holds what it writes, in bytes.
+    /// The value length in bytes that this operation needs for its write; 0 for `get`.
     var byteCountNeeded: Int { action == .get ? 0 : field.byteCountNeeded }
 
-    /// The action plus 16 times the overflow as u8, the field, and the number if it writes.
+    /// The encoding: the action plus 16 times the overflow as u8, the field, and the number if the operation writes.
     mutating func operands(_ coder: inout OperandCoder) {
         var head = action == .get ? 0 : action.rawValue | overflow.rawValue << 4
         coder.number(&head)
@@ -119,7 +119,7 @@ struct BitFieldOperation: Hashable, Sendable {
         return action == .set ? previous : stored
     }
 
-    /// As arguments of `BITFIELD`, after a space.
+    /// The operation as arguments of `BITFIELD`, with a leading space.
     var text: String {
         let target = "\(field.isSigned ? "i" : "u")\(field.width) \(field.offset)"
         let mode = overflow == .wrap ? "WRAP" : overflow == .saturate ? "SAT" : "FAIL"
@@ -128,7 +128,7 @@ struct BitFieldOperation: Hashable, Sendable {
 
     var isSetBit: Bool { self == BitFieldOperation(field: BitField(offset: field.offset), action: .set, number: number & 1) }
 
-    /// Each write names its overflow, since that of an earlier one would hold otherwise.
+    /// The operation as arguments of `BITFIELD`. Each write states its overflow mode, or it would inherit that of an earlier write.
     var words: CommandText {
         let type: String = "\(field.isSigned ? "i" : "u")\(field.width)"
         let target: CommandText = "\(Bytes(type.utf8)) \(field.offset)"
@@ -141,9 +141,9 @@ extension BitField {
     private var smallest: Int64 { isSigned ? -1 << (Int64(width) - 1) : 0 }
     private var largest: Int64 { isSigned ? ~smallest : Int64(UInt64.max >> (64 - UInt64(width))) }
 
-    /// The number that is stored for `number`. Nil if it does not fit and the overflow is to fail.
+    /// Returns the number to store for `number`. Returns nil if it does not fit and `overflow` is `fail`.
     fileprivate func fitting(_ number: Int64, _ overflow: BitFieldOperation.Overflow) -> Int64? {
-        // Redis takes a negative number for a large one if the field has no sign.
+        // For an unsigned field, Redis treats a negative number as a large one.
         let isAbove = number > largest || (!isSigned && number < 0)
         return fitting(number, isAbove: isAbove, isBelow: number < smallest, overflow)
     }

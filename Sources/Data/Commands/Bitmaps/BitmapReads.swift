@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// Returns the numbers in bit fields. A `BITFIELD` that writes nothing also becomes this.
+/// Returns the numbers in bit fields. A `BITFIELD` without writes is also parsed to this.
 struct ReadBits: ReadOperation {
     var key: Key = []
     var fields: [BitField] = []
@@ -51,7 +51,8 @@ struct CountBits: ReadOperation {
     }
 }
 
-/// Returns the position of the first bit that is 1, or 0; -1 if there is none. Zeros follow a value, unless the range says where it ends.
+/// Returns the position of the first bit with the given value, or -1 if there is none. The value counts as padded with zeros, unless the
+/// range has an explicit end.
 struct FindBit: ReadOperation {
     var key: Key = []
     var isOne: Bool = true

@@ -113,14 +113,14 @@ struct CombineBits: WriteOperation {
         return .write(CombineBits(operation: operation, destination: destination, sources: sources), .integer)
     }
 
-    /// Leaves out repeated sources that do not change the result. Otherwise a short command could make every replica read a long value
-    /// thousands of times.
+    /// Drops repeated sources that do not affect the result. Otherwise a short command could make every replica read a long value thousands
+    /// of times.
     private static func needed(_ sources: [Key], for operation: BitwiseOperation) -> [Key] {
         var counts: [Key: Int] = [:]
         for source in sources { counts[source, default: 0] += 1 }
         return sources.flatMap { source -> [Key] in
             guard let count = counts.removeValue(forKey: source) else { return [] }
-            // Two of them leave zeros, which may make the result longer.
+            // Keep two copies of an XOR source that cancels out: its zeros may lengthen the result.
             return operation == .xor && count % 2 == 0 ? [source, source] : [source]
         }
     }

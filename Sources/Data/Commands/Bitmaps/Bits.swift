@@ -1,17 +1,17 @@
 import DecreeRows
 
-/// Bits of a value. Bit 0 is the highest bit of the first byte. Each `range` is not empty, and lies within the value.
+/// Bit operations on a value. Bit 0 is the highest bit of the first byte. Each `range` must be nonempty, and lie within the value.
 extension StringValue {
     /// The number of bits that are 1.
     func countOfOnes(in range: Range<Int>) -> Int { chunks(in: range).reduce(0) { $0 + $1.bytes.countOfOnes(in: $1.bits) } }
 
-    /// The first bit that is 1, or 0.
+    /// Returns the position of the first 1 bit if `isOne`, and otherwise of the first 0 bit.
     func firstBit(_ isOne: Bool, in range: Range<Int>) -> Int? {
         for chunk in chunks(in: range) { if let bit = chunk.bytes.firstBit(isOne, in: chunk.bits) { return chunk.firstBit + bit } }
         return nil
     }
 
-    /// `bits` is a piece's part of the range, counted from the piece's first bit.
+    /// Returns the chunks that overlap `range`. `bits` is the overlap, relative to the chunk's first bit.
     private func chunks(in range: Range<Int>) -> some Sequence<(firstBit: Int, bytes: Bytes, bits: Range<Int>)> {
         sequence(state: range.lowerBound) { next -> (firstBit: Int, bytes: Bytes, bits: Range<Int>)? in
             guard next < range.upperBound else { return nil }
@@ -60,7 +60,7 @@ extension UnsafeRawBufferPointer {
     }
 }
 
-/// What `BITOP` does with values. The shorter ones count as if zeros followed.
+/// The operation of `BITOP`. Shorter values count as padded with zeros.
 enum BitwiseOperation: UInt8, Hashable, Sendable {
     case and = 1
     case or = 2
@@ -68,7 +68,7 @@ enum BitwiseOperation: UInt8, Hashable, Sendable {
     /// Takes one value.
     case not = 4
 
-    /// Changes `result` to what the operation makes of it and `value`.
+    /// Combines `value` into `result`.
     func combine(_ value: [UInt8], into result: inout [UInt8]) {
         result.grow(to: value.count)
         switch self {

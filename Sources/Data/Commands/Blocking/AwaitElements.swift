@@ -2,14 +2,14 @@ package import DecreeRows
 
 /// Asks the leader to answer once a blocked client can be served. The leader queues the request, and evaluates it whenever a key changes.
 ///
-/// Evaluated, it returns for each key how many elements there are to take. Nil means that the client's command would fail, because the key has
+/// The outcome has the number of available elements for each key. Nil means that the client's command would fail, because the key has
 /// another type or the consumer group is missing.
 package struct AwaitElements: ReadOperation, Hashable {
     package var keys: [Key]
     /// When the client blocked, in microseconds. The leader serves the earliest one first.
     package var arrival: Int64
     package var awaited: Blocking.Awaited
-    /// Once a client has waited, it ignores a key that gets another type.
+    /// Whether the client has already waited. If so, a key that changes to another type is ignored.
     package var hasWaited: Bool
 
     package init(keys: [Key] = [], arrival: Int64 = 0, awaited: Blocking.Awaited = .elements(.list), hasWaited: Bool = false) {
@@ -21,14 +21,14 @@ package struct AwaitElements: ReadOperation, Hashable {
 
     package init(_ blocking: Blocking, arrival: Int64) {
         self.init(keys: blocking.keys, arrival: arrival, awaited: blocking.awaited)
-        // Any entry can be the last one.
+        // A client that asks for the last entry is satisfied by any entry.
         if case .entries(let ids) = awaited { awaited = .entries(ids.map { $0 == .lastEntry ? .zero : $0 }) }
     }
 
-    /// The leader asks for no client in particular. The answer only decides whom it wakes.
+    /// Whether the leader made this request itself, for no particular client. The answer only decides whom it wakes.
     package var isHint: Bool { arrival == 0 }
 
-    /// A client that only reads a stream takes nothing from the others.
+    /// Whether serving the client consumes an element. A plain stream read leaves the entry for other clients.
     package var takesElement: Bool { if case .entries = awaited { false } else { true } }
 
     private var kind: Collection.Kind { if case .elements(let kind) = awaited { kind } else { .stream } }
@@ -76,7 +76,7 @@ package struct AwaitElements: ReadOperation, Hashable {
 /// Tells the leader that a blocked client has stopped waiting.
 package struct StopAwaiting: ReadOperation {
     package var keys: [Key]
-    /// As in the client's `AwaitElements`.
+    /// The `arrival` of the client's `AwaitElements`.
     package var arrival: Int64
 
     package init(keys: [Key] = [], arrival: Int64 = 0) {
@@ -110,7 +110,7 @@ package struct StreamLastIDs: ReadOperation {
         return .integers(ids.flatMap { [Int64(bitPattern: $0.milliseconds), Int64(bitPattern: $0.sequence)] })
     }
 
-    /// One ID for each key. Nil for any other outcome.
+    /// Decodes one ID for each key from this read's outcome. Returns nil for any other outcome.
     package func ids(in outcome: Outcome) -> [StreamID]? {
         guard case .integers(let numbers) = outcome, numbers.count == 2 * keys.count else { return nil }
         let parts = numbers.map { UInt64(bitPattern: $0 ?? 0) }

@@ -2,7 +2,7 @@ import DecreeRDB
 import DecreeRESP
 package import DecreeRows
 
-/// Returns a string, or a collection's type and its `FlatCollection`. The client's node makes the payload of that.
+/// Returns a string, or a collection's type and its `FlatCollection`. The client's node builds the `DUMP` payload from that.
 struct Dump: ReadOperation {
     var key: Key = []
 
@@ -32,7 +32,7 @@ struct Dump: ReadOperation {
         }
     }
 
-    /// Nil if it is too large for an answer.
+    /// Reads a whole collection. Returns nil if it is too large for an answer.
     private func flattened(_ collection: Collection, _ rows: some ReadableRows, _ context: OperationContext) throws -> FlatCollection<
         [Bytes]
     >? {
@@ -69,7 +69,7 @@ package struct Restore: WriteOperation {
         complexity: "O(N)", "Creates a key from what DUMP has returned, here or in Redis."
     ) { request in
         do { return .write(try parse(request), .applied(.ok, else: keyExists)) } catch let refusal as PayloadRefusal {
-            // Redis looks at the key before the payload.
+            // Redis checks whether the key exists before it validates the payload.
             return .read(CountExisting(keys: [try request.key(1)]), .integer { $0 > 0 ? keyExists : .error(refusal.text) })
         }
     }
@@ -175,7 +175,7 @@ package struct Restore: WriteOperation {
     package func events(for key: Key) -> [KeyEvent] { [.generic("restore")] }
 
     package var redisCommand: CommandText {
-        // A longer payload would be built only to be cut.
+        // Don't build a payload that would only be truncated.
         guard collection.strings.byteCount <= CommandText.bytesMax, collection.isValid, let value = collection.value else {
             return .unavailable
         }

@@ -60,7 +60,7 @@ extension FlatCollection<[Bytes]> {
 }
 
 extension FlatCollection {
-    /// Whether it has a `value` that is valid. That is not built.
+    /// Whether `value` would be valid. It checks that without building the value.
     var isValid: Bool {
         var reader = FlatStreamReader<Strings.SubSequence>(numbers: numbers[...], strings: strings[...])
         return kind == .stream ? (try? reader.skipValidStream()) == true : countsFit && !strings.isEmpty
@@ -74,7 +74,7 @@ extension FlatCollection {
         }
     }
 
-    /// Nil if numbers or strings are missing. They may come from another node.
+    /// The decoded value. Nil if numbers or strings are missing, which is possible since they may come from another node.
     var value: RDBValue? {
         guard countsFit else { return nil }
         switch kind {
@@ -93,11 +93,11 @@ extension FlatCollection {
     }
 }
 
-/// Reads the parts of a stream in their order.
+/// Decodes a stream from the numbers and strings of a `FlatCollection`.
 struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSequence == Strings {
     var numbers: ArraySlice<Int64>
     var strings: Strings
-    /// If this is not nil, consumers come without their pending entries, and it gets the numbers of those.
+    /// If not nil, consumers are returned without their pending entries, and each consumer's undecoded numbers are appended here.
     var skippedPending: [ArraySlice<Int64>]?
 
     static var numbersOfDelivery: Int { 4 }
@@ -107,7 +107,7 @@ struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSeque
             last: id(), removed: id(), addedCount: count(), entries: list { try $0.entry() }, groups: groups())
     }
 
-    /// Returns whether the stream is consistent.
+    /// Reads past a stream, and returns whether it is consistent.
     mutating func skipValidStream() throws -> Bool {
         var ends = try WholeStream(last: id(), removed: id(), addedCount: count(), entries: [], groups: [])
         var previous: StreamID?
@@ -150,7 +150,7 @@ struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSeque
     mutating func count() throws -> UInt64 { UInt64(clamping: try number()) }
     mutating func id() throws -> StreamID { try StreamID(UInt64(bitPattern: number()), UInt64(bitPattern: number())) }
 
-    /// Each item takes at least one number or string, so that a wrong count fails soon.
+    /// Reads a counted list. Each item consumes at least one number or string, so a wrong count fails early.
     private mutating func list<Item>(_ item: (inout Self) throws -> Item) throws -> [Item] {
         var items: [Item] = []
         for _ in 0..<(try count()) { items.append(try item(&self)) }

@@ -1,7 +1,7 @@
 package import DecreeRDB
 package import DecreeRows
 
-/// Writes keys of a table into an RDB file. Only the groups of a stream are in memory as a whole.
+/// Writes a table's keys to an RDB file. Only a stream's groups are held in memory in full.
 package struct KeyExport {
     private let rows: any ReadableRows
 
@@ -10,7 +10,7 @@ package struct KeyExport {
 
     package init(_ rows: any ReadableRows) { self.rows = rows }
 
-    /// Returns false if the key has expired. `didWrite` is called after each piece, so that the bytes can leave.
+    /// Writes one key. Returns false if it has expired. `didWrite` is called after each chunk, so that the caller can flush the bytes.
     package func write(_ key: Key, to file: inout RDBFileWriter, didWrite: (inout RDBFileWriter) throws -> Void) throws -> Bool {
         let state: KeyState? = try rows.state(of: key)
         switch try rows.content(of: key, state) {

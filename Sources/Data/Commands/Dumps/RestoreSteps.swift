@@ -1,7 +1,7 @@
 import DecreeRDB
 import DecreeRows
 
-/// Stores a valid `FlatCollection` in steps. `progress.count` of its elements are in the draft.
+/// Stores a valid `FlatCollection` in steps. `progress.count` is the number of its elements already in the draft.
 struct RestoreSteps {
     private typealias Reader = FlatStreamReader<Slice<PackedStrings>>
 
@@ -10,7 +10,7 @@ struct RestoreSteps {
     let expiry: Expiry
     let context: OperationContext
 
-    /// Returns whether the key has the collection now.
+    /// Runs one step. Returns true once the collection is stored under the key.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
         let strings = collection.strings
         let numbers = collection.numbers
@@ -41,7 +41,7 @@ struct RestoreSteps {
         return isDone
     }
 
-    /// Passes on the next indexes. Returns whether they were the last.
+    /// Calls `body` for the next indexes that fit in this step. Returns true after the last index.
     private static func forEach(below end: Int, _ progress: inout WriteProgress, work: Int, _ body: (Int) throws -> Void) rethrows -> Bool {
         let indexes = progress.count..<min(end, progress.count + progress.affordable(work))
         for index in indexes { try body(index) }
@@ -61,7 +61,7 @@ struct RestoreSteps {
         }
     }
 
-    /// `progress.numbers` say where the next entry begins in the numbers and in the strings. Phase 2 adds the pending entries.
+    /// Adds a stream's entries, then in phase 2 its pending ones. `progress.numbers` holds the next entry's offsets in numbers and strings.
     private func addEntries(to stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows) throws -> Bool {
         let starts = progress.numbers.map { Int(clamping: $0) }
         var reader = Reader(
@@ -86,7 +86,7 @@ struct RestoreSteps {
         return try addPending(rest, to: &stream, &progress, in: &rows)
     }
 
-    /// The reader stands before the groups. `progress.count` pending entries are done.
+    /// Adds pending entries. `reader` must be positioned at the groups. `progress.count` is the number already added.
     private func addPending(
         _ reader: Reader, to stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows
     ) throws -> Bool {

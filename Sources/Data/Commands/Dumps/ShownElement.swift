@@ -1,15 +1,15 @@
 package import DecreeRows
 
-/// An element of a collection as a person knows it.
+/// An element of a collection, decoded for display to a user.
 package enum ShownElement: Hashable {
     case field(Bytes, value: Bytes)
     case fieldExpiry(Bytes, time: UInt64)
-    /// Of a set or a list.
+    /// A member of a set, or an element of a list.
     case member(Bytes)
     case scoredMember(Bytes, score: Bytes)
     case entry(id: Bytes, fields: [Bytes])
 
-    /// The rows that are such elements. The others order them, or belong to a stream's groups.
+    /// Returns the subkey range of the user-visible elements. The other rows are indexes, or belong to a stream's groups.
     package static func range(of kind: Collection.Kind) -> ElementRange {
         switch kind {
         case .hash: ElementRange(from: MemberSubkey.all.lower, to: FieldExpiry.times.upper)
@@ -19,7 +19,7 @@ package enum ShownElement: Hashable {
         }
     }
 
-    /// The row lies in `range`.
+    /// Decodes a row, which must lie in `range`.
     package init(_ row: Element, of kind: Collection.Kind) {
         let name = MemberSubkey.member(row.subkey)
         self =

@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// The score of a member is the number of its `GeoCell`, so these commands need no operations of their own.
+/// Geo commands reuse sorted set operations, since a member's score is the number of its `GeoCell`.
 extension SortedSetAdd {
     static let geospatialCommands: [DataCommand] = [
         // `GEOADD key [NX | XX] [CH] longitude latitude member …`

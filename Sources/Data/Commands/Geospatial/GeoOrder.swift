@@ -1,8 +1,8 @@
 import DecreeRows
 import Glibc
 
-/// The order of an unsorted search in Redis: by the nine cells that Redis would read, and by score within each. The search itself reads other
-/// cells, since those of Redis do not always cover the area.
+/// Reproduces the order of an unsorted search in Redis: by the nine cells that Redis would read, and by score within each. The search
+/// itself reads different cells, since Redis's do not always cover the area.
 struct GeoOrder {
     /// Half the equator, in metres.
     private static let mapRadius: Double = 20_037_726.37
@@ -49,7 +49,7 @@ struct GeoOrder {
         }
     }
 
-    /// The neighbour of a cell at the map's edge lies at the opposite edge.
+    /// Whether the cell and its neighbours cover the bounding box. Neighbours wrap around at the map's edges.
     private static func neighbours(of cell: GeoCell, reach southWest: GeoPoint, _ northEast: GeoPoint) -> Bool {
         func reach(_ index: UInt32, _ bound: Double, _ lower: Double, _ upper: Double) -> Bool {
             let size: Double = 2 * bound / Double(cell.sideCount)

@@ -2,7 +2,7 @@ import DecreeRESP
 import DecreeRows
 import Glibc
 
-/// A point on earth, in degrees. Sorted sets keep it as the number of a cell, some 0.6 m wide, like Redis.
+/// A point on earth, in degrees. As in Redis, a sorted set stores it as the number of a cell about 0.6 m wide.
 struct GeoPoint: Hashable {
     static let latitudeMax: Double = 85.05112878
     static let longitudeMax: Double = 180.0
@@ -28,7 +28,7 @@ struct GeoPoint: Hashable {
 
     var reply: Reply { .array([.decimal(longitude.shortText), .decimal(latitude.shortText)]) }
 
-    /// The middle of the cell that a member's score names.
+    /// The center of the cell that a member's score encodes.
     init(_ score: Score) {
         let cell = GeoCell(score: score.number)
         func middle(_ index: UInt32, _ bound: Double) -> Double {
@@ -39,30 +39,31 @@ struct GeoPoint: Hashable {
         latitude = middle(cell.row, Self.latitudeMax)
     }
 
-    /// In metres, as on a sphere.
+    /// Returns the great-circle distance in metres.
     func distance(to other: GeoPoint) -> Double {
         let acrossHalf = sin(Self.radians(other.longitude - longitude) / 2)
         guard acrossHalf != 0 else { return Self.distance(latitude, other.latitude) }
         let upHalf = sin(Self.radians(other.latitude - latitude) / 2)
         let share = upHalf * upHalf + cos(Self.radians(latitude)) * cos(Self.radians(other.latitude)) * acrossHalf * acrossHalf
-        // Rounding may make it a little more than the whole way round.
+        // Clamp, since rounding may push the argument slightly above 1.
         return 2 * Self.earthRadius * asin(min(1, share.squareRoot()))
     }
 
-    /// Along a meridian.
+    /// Returns the distance in metres between two latitudes along a meridian.
     static func distance(_ latitude: Double, _ other: Double) -> Double { earthRadius * abs(radians(other) - radians(latitude)) }
 
-    /// How many degrees of latitude that is.
+    /// Converts a distance in metres to degrees of latitude.
     static func degrees(_ distance: Double) -> Double { distance / earthRadius * 180 / .pi }
 
-    /// The largest difference of longitudes between points that are so far apart, where neither lies farther from the equator than this parallel.
+    /// Returns the largest difference in longitude between two points that are `distance` apart, if neither is farther from the equator
+    /// than `latitude`.
     static func degrees(_ distance: Double, alongParallel latitude: Double) -> Double {
         let half = distance / earthRadius / 2
         guard latitude < 90, half < .pi / 2, sin(half) < cos(radians(latitude)) else { return 2 * longitudeMax }
         return 2 * asin(sin(half) / cos(radians(latitude))) * 180 / .pi
     }
 
-    /// The mean of the points' directions from the middle of the earth.
+    /// The centroid: the mean of the points' directions from the earth's center.
     init(middleOf points: [GeoPoint]) {
         var x: Double = 0
         var y: Double = 0
@@ -80,16 +81,16 @@ struct GeoPoint: Hashable {
 
     private static func radians(_ degrees: Double) -> Double { degrees * (.pi / 180) }
 
-    /// The geohash that other programs use: 11 letters, for latitudes from pole to pole.
+    /// The standard geohash: 11 characters, with latitudes from pole to pole.
     var geohash: Bytes {
         let letters = Array("0123456789bcdefghjkmnpqrstuvwxyz".utf8)
         let number = GeoCell(of: self, steps: GeoCell.stepsMax, latitudeMax: 90).number
-        // There are bits for ten letters and a bit. The last one is always 0 in Redis, too.
+        // The bits fill only ten characters and part of the eleventh, which is always 0, as in Redis.
         return (0..<10).map { letters[Int(number >> UInt64(47 - 5 * $0) & 31)] } + [letters[0]]
     }
 }
 
-/// One of the cells into which the map is divided, when it is halved `steps` times in both directions.
+/// A cell of the grid that results from halving the map `steps` times in both directions.
 struct GeoCell: Hashable {
     static let stepsMax: Int = 26
 
@@ -117,13 +118,13 @@ struct GeoCell: Hashable {
         row = index(point.latitude, latitudeMax)
     }
 
-    /// From the score of a member. Any number names a cell.
+    /// The cell that a member's score encodes. Any score maps to some cell.
     init(score: Double) {
         let number = score >= 0 && score < 0x1p52 ? UInt64(score) : 0
         self.init(steps: Self.stepsMax, column: Self.everySecondBit(number >> 1), row: Self.everySecondBit(number))
     }
 
-    /// Column and row, with their bits interleaved. Cells in one larger cell have neighbouring numbers.
+    /// The column and row with their bits interleaved. The cells within one larger cell have consecutive numbers.
     var number: UInt64 { Self.spread(column) << 1 | Self.spread(row) }
 
     /// The numbers of the smallest cells in this one.
@@ -132,13 +133,13 @@ struct GeoCell: Hashable {
         return number << shift..<(number + 1) << shift
     }
 
-    /// The cell and those around it: first the cell itself, then north, south, east, west, and the corners. Where the map is small, fewer.
+    /// Returns the cell itself, then its neighbours to the north, south, east and west, then the diagonal ones. A coarse grid has fewer.
     func surroundings(wrappingAtPoles: Bool) -> [GeoCell] {
         var cells: [GeoCell] = []
         for (east, north) in [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)] {
             let row: Int = wrappingAtPoles ? (Int(row) + north + sideCount) % sideCount : Int(row) + north
             guard 0..<sideCount ~= row else { continue }
-            // East of the easternmost cells are the westernmost.
+            // Columns wrap around from east to west.
             let column = (Int(column) + east + sideCount) % sideCount
             let cell = GeoCell(steps: steps, column: UInt32(column), row: UInt32(row))
             if !cells.contains(cell) { cells.append(cell) }
@@ -155,7 +156,7 @@ struct GeoCell: Hashable {
     }
 }
 
-/// The numbers are part of the byte form of a search.
+/// A unit of distance. The raw values are part of a search's encoding.
 enum GeoUnit: Int64, Sendable {
     case metres, kilometres, feet, miles
 
@@ -178,7 +179,7 @@ enum GeoUnit: Int64, Sendable {
         }
     }
 
-    /// With four decimals.
+    /// Formats a distance in metres in this unit, with four decimals.
     func text(_ distance: Double) -> String { (distance / metres).text(decimals: 4) }
 }
 
@@ -190,7 +191,7 @@ extension Double {
         return String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 
-    /// All digits up to 17 decimals, without zeros at the end.
+    /// The number with up to 17 decimals, without trailing zeros.
     fileprivate var shortText: String {
         let text = text(decimals: 17)
         let end = text.lastIndex { $0 != "0" } ?? text.startIndex

@@ -7,15 +7,15 @@ struct GeoQuery: Equatable, Sendable {
         case member(Bytes)
     }
 
-    /// In metres.
+    /// The search area. Lengths are in metres.
     enum Area: Equatable {
         case circle(radius: Double)
         case box(width: Double, height: Double)
-        /// The corners. The query's center lies among them.
+        /// The polygon's vertices. The query's center is their centroid.
         case polygon([GeoPoint])
     }
 
-    /// The numbers are part of the byte form.
+    /// The raw values are part of the encoding.
     enum Order: Int64 {
         case unsorted, nearestFirst, farthestFirst
     }
@@ -35,7 +35,7 @@ struct GeoQuery: Equatable, Sendable {
     /// The search stops at `countMax` matches, even if there are nearer ones.
     var takesAny: Bool = false
 
-    /// The numbers that its center and its area do not use are 0. A member or the corners of a polygon follow as a string.
+    /// Numbers that the center and the area do not use are encoded as 0. A center member, or a polygon's vertices, follow as a string.
     mutating func operands(_ coder: inout OperandCoder) {
         var member = Bytes?.none
         var longitude = Score(0)
@@ -109,7 +109,7 @@ struct GeoQuery: Equatable, Sendable {
 }
 
 extension GeoQuery.Area {
-    /// Nil for a point outside.
+    /// Returns the point's distance from `center`, or nil if the point is outside the area.
     func distance(_ center: GeoPoint, _ point: GeoPoint) -> Double? {
         switch self {
         case .circle(let radius):
@@ -142,7 +142,7 @@ extension GeoQuery.Area {
             case .polygon(let corners):
                 corners.reduce((0, 0)) { (max($0.0, abs($1.longitude - center.longitude)), max($0.1, abs($1.latitude - center.latitude))) }
             }
-        // A cell and its neighbours cover whatever is no farther away than a cell is wide and high.
+        // A cell and its neighbours cover every point within one cell's width and height.
         var steps = GeoCell.stepsMax
         while steps > 0, 2 * GeoPoint.longitudeMax / Double(1 << steps) < width || 2 * GeoPoint.latitudeMax / Double(1 << steps) < height {
             steps -= 1

@@ -4,7 +4,7 @@ import DecreeRows
 /// Returns three values for each match: the member, and the bits of its score and of its distance in metres.
 struct GeoSearch: ReadOperation {
     var query = GeoQuery()
-    /// A search that has to look at more members fails with `needsProcedure`.
+    /// A search that must examine more members than this fails with `needsProcedure`.
     var candidatesMax: Int = .max
 
     static let commands: [DataCommand] = [
@@ -173,7 +173,7 @@ private struct GeoRequest {
         guard count >= 3, count <= options.remainingCount / 2 else {
             throw RequestError("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices")
         }
-        // Each candidate is held against every edge.
+        // Limit the vertices, since each candidate is tested against every edge.
         guard count <= 1024 else { throw RequestError(limit: "ERR a polygon may have 1024 vertices: simplify it") }
         area = .polygon(try (0..<count).map { _ in try options.point() })
     }

@@ -1,12 +1,12 @@
 import DecreeRESP
 import DecreeRows
 
-// What Redis answers for a field instead of a time or a success.
+// Redis's status codes for a field, returned instead of a time or a success.
 private let noSuchField: Int64 = -2
 private let noTimeToLive: Int64 = -1
 
-/// Sets the TTL of fields. Returns for each 0 if the condition does not hold, 1 if the TTL is set, and 2 if it has run out, so that the field
-/// is removed.
+/// Sets the TTL of fields. For each, it returns 0 if the condition fails, 1 if the TTL was set, or 2 if the time had already passed and the
+/// field was removed.
 struct HashExpire: WriteOperation {
     var key: Key = []
     var timeToLive: TimeToLive = .milliseconds(0)
@@ -160,11 +160,12 @@ struct HashSetWithTTL: WriteOperation {
     var key: Key = []
     var timeToLive: TimeToLive = .unlimited
     var condition: ExistenceCondition = .always
-    /// The same for the key itself.
+    /// The condition on the key itself. `condition` applies to the fields.
     var keyCondition: ExistenceCondition = .always
     var fieldsAndValues: [Bytes] = []
 
-    /// `HSETEX key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT second | PXAT millisecond | KEEPTTL] FIELDS count field value …`
+    /// `HSETEX key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT second | PXAT millisecond | KEEPTTL]`
+    /// `FIELDS count field value …`
     static let commands: [DataCommand] = .single(
         "hsetex", arity: -6, .fastWrite, keys: .updates, .hash, since: "8.0.0", complexity: "O(N)", "Sets fields, which expire at a time."
     ) {
@@ -188,7 +189,7 @@ struct HashSetWithTTL: WriteOperation {
     var code: OperationCode { keyCondition == .always ? .collection(22) : .collection(24, level: 3) }
     var changedHash: Key? { key }
     var variants: [HashSetWithTTL] { [HashSetWithTTL(), HashSetWithTTL(keyCondition: .ifNoneExists)] }
-    /// As the ledger's views have called it since release 0.2.0.
+    /// The name that the ledger's views have used since release 0.2.0.
     var name: String { "hash set for time" }
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -331,7 +332,7 @@ extension HashSetWithTTL: SlicedWrite {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let always = HashSetWithTTL(key: key, timeToLive: timeToLive, fieldsAndValues: fieldsAndValues)
         return try proceedInSlices(&progress, on: &rows, in: context, of: always) { slice, _, rows in
-            // The due fields stay for now. If they are the last ones, the key would lose its TTL with them.
+            // Don't remove the expired fields yet. If they are the last fields, the key and its TTL would go with them.
             try slice.conditionsHold(afterExpiryIn: rows) ? nil : slice.apply(to: &rows, in: context)
         }
     }

@@ -1,18 +1,19 @@
 import DecreeRESP
 package import DecreeRows
 
-/// A hash has an element for each field, with its value. A field with a TTL has two more: one holds its expiry time, and one orders the fields
-/// by that time. The earliest time is the first detail of the hash, so that the leader finds due fields like due keys (see `RowContent.row`).
+/// The subkeys that store field TTLs. A hash has one element per field, holding its value. A field with a TTL has two more: one holds its
+/// expiry time, and one indexes it by that time. The earliest time is the hash's first detail, so the leader finds expired fields in the
+/// same way as expired keys (see `RowContent.row`).
 package enum FieldExpiry {
     private static let timeTag: UInt8 = 2
     private static let orderTag: UInt8 = 3
     static let all = ElementRange(under: [orderTag])
     static let times = ElementRange(under: [timeTag])
 
-    /// Whether writing this element may give a field a TTL. An element of another kind of collection can look the same.
+    /// Whether writing this element may give a field a TTL. Elements of other collection types can be false positives.
     package static func mayBegin(with value: Bytes, at subkey: Bytes) -> Bool { value.isEmpty && subkey.first == orderTag }
 
-    /// `field` is the subkey of the field itself.
+    /// Returns the subkey that holds a field's expiry time. `field` is the field's own subkey.
     static func subkey(of field: Bytes) -> Bytes { [timeTag] + field.dropFirst() }
     static func order(_ time: UInt64, _ field: Bytes) -> Bytes { [orderTag] + Bytes(ordered: time) + field.dropFirst() }
     static func field(atTime subkey: Bytes) -> Bytes { [1] + subkey.dropFirst() }
@@ -28,18 +29,18 @@ extension ReadableRows {
         return Set(try allElements(in: FieldExpiry.through(time), of: hash).lazy.map { FieldExpiry.field(atOrder: $0.subkey) })
     }
 
-    /// How many fields of the key have expired at `time`, up to `limit`. 0 unless the key has a hash.
+    /// Returns how many of the key's fields have expired at `time`, up to `limit`. Returns 0 if the key is not a hash.
     package func dueFieldCount(of key: Key, at time: UInt64, limit: Int) throws -> Int {
         guard try state(of: key)?.kind == .hash, let hash = try collection(of: key), isDue(hash.details.first, at: time) else { return 0 }
         return try elements(in: FieldExpiry.through(time), of: hash, limit: limit).count
     }
 
-    /// Nil if the field with this subkey has no TTL.
+    /// Returns the expiry time of the field with this subkey, or nil if it has no TTL.
     func expiry(ofFieldAt field: Bytes, of hash: Collection) throws -> UInt64? {
         try element(FieldExpiry.subkey(of: field), of: hash)?.orderedNumber()
     }
 
-    /// The details that a hash has to have.
+    /// Returns the earliest field expiry, if any, as the value for the hash's `details`.
     func earliestExpiry(of hash: Collection) throws -> [UInt64] {
         try elements(in: FieldExpiry.all, of: hash, limit: 1).map { FieldExpiry.time(atOrder: $0.subkey) }
     }
@@ -51,7 +52,7 @@ extension ReadableRows {
 }
 
 extension Rows {
-    /// Requires that the key has a hash, or does not exist.
+    /// Removes a hash's expired fields. The key must be a hash, or not exist.
     package mutating func removeDueFields(of key: Key, slot: UInt64) throws { try openExistingHash(key)?.finish(in: &self, slot: slot) }
 
     package func hasDueFields(of key: Key, moreThan count: Int) throws -> Bool {
@@ -59,7 +60,8 @@ extension Rows {
         return try isDue(hash.details.first, at: time) && elements(in: FieldExpiry.through(time), of: hash, limit: count + 1).count > count
     }
 
-    /// Returns true if the step has room for all due fields. Otherwise it removes some. One always stays, so that the key keeps its row.
+    /// Returns true if this step has enough work left to remove all expired fields. Otherwise it removes some, and returns false. It always
+    /// leaves one field, so that the key keeps its row.
     package mutating func leaveFewDueFields(of key: Key, _ progress: inout WriteProgress, slot: UInt64) throws -> Bool {
         guard var hash = try OpenCollection(existing: key, .hash, in: self), isDue(hash.header.details.first, at: time) else { return true }
         let limit = min(progress.affordable(OpenCollection.fieldExpiryWork), Int(clamping: hash.header.count))
@@ -74,7 +76,7 @@ extension Rows {
         return false
     }
 
-    /// Every change of a hash begins by removing its due fields.
+    /// Opens or creates a hash, and removes its expired fields, as every change to a hash must do first.
     mutating func openHash(_ key: Key) throws -> OpenCollection {
         var hash = try OpenCollection(key, .hash, in: self)
         try removeDueFields(of: &hash)
@@ -96,10 +98,10 @@ extension Rows {
 }
 
 extension OpenCollection {
-    /// What it costs to change a field together with its TTL.
+    /// The work to change a field together with its TTL.
     static let fieldExpiryWork: Int = 4 * (Work.lookUp + Work.write)
 
-    /// `old` is the value that the field has; nil for a new field. The field keeps its TTL.
+    /// Writes a field, which keeps its TTL. `old` is its current value, or nil for a new field.
     mutating func putField(_ value: Bytes, at field: Bytes, insteadOf old: Bytes?, in rows: inout some Rows, _ context: OperationContext)
         throws
     {
@@ -107,7 +109,7 @@ extension OpenCollection {
         try put(value, at: field, insteadOf: old, in: &rows)
     }
 
-    /// Nil lets the field live as long as its key.
+    /// Sets a field's expiry time. Nil removes its TTL.
     mutating func setExpiry(_ time: UInt64?, ofFieldAt field: Bytes, in rows: inout some Rows) throws {
         guard time != nil || !header.details.isEmpty else { return }
         let subkey = FieldExpiry.subkey(of: field)
@@ -125,7 +127,7 @@ extension OpenCollection {
         hasOtherExpiry = true
     }
 
-    /// Removes the field if its TTL has run out already.
+    /// Sets a field's TTL, or removes the field if that time has already passed.
     mutating func setTimeToLive(_ timeToLive: TimeToLive, of field: Element, in rows: inout some Rows) throws {
         switch timeToLive.expiry(at: rows.time) {
         case .at(let time)?: try setExpiry(time, ofFieldAt: field.subkey, in: &rows)
@@ -144,13 +146,14 @@ extension OpenCollection {
         try setExpiry(nil, ofFieldAt: field.subkey, in: &rows)
         try removeFromOrder(field.subkey, in: rows)
         try remove(field, from: &rows)
-        // Release 0.2.0 has logged expiry for half-copied hashes, which have more fields than their rows say. The next copy replaces them.
+        // Clamp at 0: release 0.2.0 logged expiry for half-copied hashes, which have more fields than their rows count. The next copy
+        // replaces them.
         header.count -= min(header.count, 1)
     }
 }
 
 extension CommandRequest {
-    /// `FIELDS count field …` at the end of a request, and its key. With values, the count is that of the pairs.
+    /// Parses the key, and the `FIELDS count field …` that ends a request. With values, `count` is the number of pairs.
     func keyAndFields(at index: Int, withValues: Bool = false) throws(RequestError) -> (key: Key, fields: [Bytes]) {
         guard index + 1 < count, isWord(index, "FIELDS") else {
             throw RequestError("ERR Mandatory argument FIELDS is missing or not at the right position")

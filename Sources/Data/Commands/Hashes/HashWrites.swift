@@ -83,7 +83,7 @@ struct HashTake: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         let hasRepeats: Bool = fields.count > 1 && Set(fields).count < fields.count
         var values: [Bytes?] = try rows.memberValues(fields, of: key, .hash, budget: hasRepeats ? .unlimited : context.budget)
-        // A field that is named again is gone by then. Release 0.2.0 returns its value each time.
+        // A repeated field is already deleted, so it yields nil. Release 0.2.0 returns its value each time.
         var taken: Set<Bytes> = []
         for index in values.indices where !context.isSecondLevel && !taken.insert(fields[index]).inserted { values[index] = nil }
         _ = try RemoveMembers(key: key, kind: .hash, members: fields).apply(to: &rows, in: context)
@@ -174,7 +174,7 @@ struct HashIncrementDecimal: WriteOperation {
 }
 
 extension Rows {
-    /// `change` gets the field's value, and returns the new one; nil leaves the field as it is. Due fields are removed in either case.
+    /// Updates a field. `change` gets its value and returns the new one, or nil to keep it. Expired fields are removed either way.
     fileprivate mutating func changeField(
         _ field: Bytes, of key: Key, in context: OperationContext, _ change: (Bytes?) -> (value: Bytes?, outcome: Outcome)
     ) throws -> Outcome {
@@ -189,7 +189,7 @@ extension Rows {
 }
 
 extension Array {
-    /// Leaves out a last item without a partner.
+    /// The items as consecutive pairs. An unpaired last item is omitted.
     var inPairs: some Sequence<(Element, Element)> { stride(from: 0, to: count - 1, by: 2).lazy.map { (self[$0], self[$0 + 1]) } }
 }
 
@@ -222,7 +222,7 @@ extension HashTake: SlicedWrite {
 }
 
 extension WriteProgress {
-    /// Nil while the values of these fields, and of the earlier ones, fit into an answer.
+    /// Adds these fields' values to the answer's size. Returns a failure once the answer is too large, and otherwise nil.
     mutating func refusal(ofAnswering fields: [Bytes], of key: Key, _ rows: some ReadableRows, in context: OperationContext) throws
         -> Outcome?
     {

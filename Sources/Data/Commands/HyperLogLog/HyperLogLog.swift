@@ -1,25 +1,25 @@
 package import DecreeRows
 
-/// Estimates how many different elements it has seen, to within 1 %, in at most 12 KiB. The value of a key has Redis's form, so `DUMP` and `GET` can
-/// carry it there and back.
+/// Estimates the number of distinct elements added, to within 1 %, in at most 12 KiB. It is stored in Redis's format, so values from `DUMP`
+/// and `GET` can be exchanged with Redis.
 package struct HyperLogLog: Hashable {
     private static let indexBits: Int = 14
     private static let registerCount: Int = 1 << indexBits
-    /// The bits of a hash that a register counts.
+    /// The number of hash bits in which a register counts zeros.
     private static let countedBits: Int = 64 - indexBits
     private static let headerBytes: Int = 16
     private static let denseBytes: Int = registerCount * 6 / 8
-    /// A longer sparse form would save little.
+    /// Above this size the sparse encoding would save little.
     private static let sparseBytesMax: Int = 3000
 
     private enum Form: UInt8 {
         case dense, sparse
     }
 
-    /// Each holds the longest run of zeros in the hashes that belong to it, plus one.
+    /// Each register holds the longest run of zeros among its hashes, plus one.
     private var registers = Bytes(repeating: 0, count: registerCount)
 
-    /// Returns whether that changes the estimate.
+    /// Adds an element. Returns whether a register changed.
     mutating func add(_ element: UnsafeRawBufferPointer) -> Bool {
         let (index, count) = Self.register(of: element)
         guard count > registers[index] else { return false }
@@ -29,7 +29,7 @@ package struct HyperLogLog: Hashable {
 
     private static func register(of element: UnsafeRawBufferPointer) -> (index: Int, count: UInt8) {
         let hash = hash(element)
-        // The last bit ends the run of zeros at the latest.
+        // Set a sentinel bit to bound the run of zeros.
         let rest = hash >> UInt64(indexBits) | 1 << UInt64(countedBits)
         return (Int(hash & UInt64(registerCount - 1)), UInt8(rest.trailingZeroBitCount + 1))
     }
@@ -103,11 +103,11 @@ package struct HyperLogLog: Hashable {
     }
 }
 
-/// Redis's form: `HYLL`, how the registers are written, three unused bytes, the last estimate, and the registers.
+/// Redis's format: `HYLL`, the registers' encoding, three unused bytes, the cached estimate, and the registers.
 extension HyperLogLog {
     private static let name = Bytes("HYLL".utf8)
 
-    /// Nil if the bytes have another form.
+    /// Returns nil if the bytes are not a valid HyperLogLog.
     package init?(_ bytes: Bytes) {
         guard bytes.count >= Self.headerBytes, bytes.starts(with: Self.name), let form = Form(rawValue: bytes[4]) else { return nil }
         let body = bytes[Self.headerBytes...]
@@ -159,7 +159,7 @@ extension HyperLogLog {
         bytes.count == headerBytes + denseBytes && bytes.starts(with: name) && bytes[4] == Form.dense.rawValue
     }
 
-    /// Does what `add` does, without reading and writing all registers.
+    /// Adds an element directly to the dense encoding, without decoding and encoding all registers.
     static func add(_ element: UnsafeRawBufferPointer, toDense bytes: inout Bytes) -> Bool {
         let (index, count) = register(of: element)
         let start = headerBytes + index / 4 * 3
@@ -182,7 +182,7 @@ extension HyperLogLog {
         }
     }
 
-    /// Runs of equal registers; nil if that is too long, or can't say how large they are.
+    /// The run-length encoding of the registers. Nil if it is too long, or a register's value is too large for it.
     private var sparseBody: Bytes? {
         var body: Bytes = []
         var index = 0

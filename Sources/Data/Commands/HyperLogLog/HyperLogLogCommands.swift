@@ -1,6 +1,6 @@
 import DecreeRows
 
-/// Returns 1 if it has created the key or changed a register. Otherwise it writes nothing, and returns 0.
+/// Adds elements. Returns 1 if it created the key or changed a register. Otherwise it writes nothing, and returns 0.
 struct HyperLogLogAdd: ComputedWrite {
     var key: Key = []
     var valueBytesMax: Int = 0
@@ -94,13 +94,13 @@ struct HyperLogLogMerge: ComputedWrite {
 }
 
 extension HyperLogLog {
-    /// On the table's thread. Each key costs 12 KiB to read and 16,384 registers to merge.
+    /// The most keys to merge on the table's thread. Each key costs 12 KiB to read and 16,384 registers to merge.
     fileprivate static let mergedKeysMax: Int = 8
 
-    /// Nil if a key has a string of another form.
+    /// The union of the keys' values. Nil if a key holds a string that is not a HyperLogLog.
     fileprivate init?(merging keys: [Key], in rows: some ReadableRows) throws {
         self.init()
-        // A merge visits every register, and a short request can repeat a key many times.
+        // Skip duplicates: a merge visits every register, and a short request can repeat a key many times.
         var merged: Set<Key> = []
         for key in keys where merged.insert(key).inserted {
             guard let bytes = try rows.value(of: key) else { continue }
@@ -109,7 +109,7 @@ extension HyperLogLog {
         }
     }
 
-    /// The key keeps its TTL.
+    /// Returns the effects that store `value`. The key keeps its TTL.
     fileprivate static func storing(_ value: Bytes, at key: Key, bytesMax: Int, _ outcome: Outcome) -> (
         outcome: Outcome, writes: [any WriteOperation]
     ) {

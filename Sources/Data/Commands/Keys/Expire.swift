@@ -145,7 +145,7 @@ struct GetAndExpire: WriteOperation {
 /// Returns a key's TTL in milliseconds: -1 if it does not expire, and -2 if it does not exist.
 package struct GetTimeToLive: ReadOperation {
     package var key: Key
-    /// Asks for the time at which the key expires instead.
+    /// Whether to return the absolute expiry time instead.
     package var isInstant: Bool
 
     package init(key: Key = [], isInstant: Bool = false) {
@@ -185,7 +185,7 @@ package struct GetTimeToLive: ReadOperation {
 }
 
 extension TimeToLive {
-    /// As an option of `SET` or `GETEX`, after a space.
+    /// The TTL as an option of `SET` or `GETEX`, with a leading space.
     var optionText: String {
         switch self {
         case .unlimited: " PERSIST"

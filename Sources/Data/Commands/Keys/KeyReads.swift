@@ -73,7 +73,7 @@ struct GetEncoding: ReadOperation {
     var intsetEntriesMax: Int64 = 0
     var set = Listpack()
     var sortedSet = Listpack()
-    /// A number of elements. A negative bound is one of bytes: -1 stands for 4 KiB, -2 for 8, and so on.
+    /// The largest list that is a listpack, in elements. A negative value is a size instead: -1 means 4 KiB, -2 means 8 KiB, and so on.
     var listSizeMax: Int64 = 0
 
     static let commands: [DataCommand] = .single(

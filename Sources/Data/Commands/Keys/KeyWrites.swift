@@ -35,9 +35,9 @@ package struct DeleteKeys: WriteOperation, SplitsByShard {
     package var redisCommand: CommandText { "DEL \(keys: keys)" }
 }
 
-/// Deletes the shard's keys. For one database it goes through the keys in steps, unless the other databases have none.
+/// Deletes the shard's keys. A flush of one database goes through the keys in steps, unless all other databases are empty.
 package struct Flush: WriteOperation {
-    /// Nil for all.
+    /// Nil flushes all databases.
     package var database: Database?
 
     package init(database: Database? = nil) { self.database = database }
@@ -82,7 +82,7 @@ package struct Flush: WriteOperation {
 
     package static func setLastRow(_ id: UInt64, in progress: inout WriteProgress) { progress.numbers = [id] }
 
-    /// `count` is the id of the last row that it has looked at.
+    /// `progress.count` is the id of the last row examined.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let lastRow: UInt64 = Self.lastRow(in: progress) ?? .max
         guard let database, lastRow < .max || rows.size(of: database) != rows.count else { return try apply(to: &rows, in: context) }
@@ -237,7 +237,7 @@ package struct RenameKey: WriteOperation {
         },
     ]
 
-    /// `MOVE` answers 0 also if the key does not exist.
+    /// `MOVE` also replies 0 if the key does not exist.
     private static let moved = ReplyForm { $0 == .failed(.noSuchKey) ? .integer(0) : ReplyForm.oneOrZero.reply(to: $0) }
 
     package var code: OperationCode { .kind(18) }
@@ -258,7 +258,7 @@ package struct RenameKey: WriteOperation {
             _ = try rows.remove(key)
             try rows.put(destination, value, expiry: state.expiry, slot: context.slot)
         case .collection(let collection):
-            // Its elements stay where they are.
+            // Only the key's row moves. The elements stay where they are.
             try rows.release(key)
             _ = try rows.remove(destination)
             try rows.put(destination, collection, expiry: state.expiry, slot: context.slot)

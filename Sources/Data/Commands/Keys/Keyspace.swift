@@ -7,7 +7,7 @@ extension DataCommand {
         "get", arity: 2, .fastRead, keys: .reads, .string, since: "1.0.0", "Returns the value of a key."
     ) { .get(try $0.key(1)) }
 
-    /// These concern whole databases.
+    /// The commands that operate on whole databases.
     static let keyspace: [DataCommand] = [
         DataCommand(
             "dbsize", arity: 1, .fastRead, .server, categories: [.keyspace], tips: [.askAllShards, .sum], since: "1.0.0",
@@ -56,7 +56,7 @@ extension DataCommand {
         return .keyspace(.scan(cursor: cursor, count: count, pattern: pattern, kind: kind), request.database, form)
     }
 
-    /// No key has an unknown type, but the cursor still moves.
+    /// The reply to a scan for an unknown type: no key matches, but the cursor still advances.
     private static let emptyPage = ReplyForm {
         if case .page(let next, _) = $0 { ReplyForm.page.reply(to: .page(next: next, keys: [])) } else { nil }
     }

@@ -1,16 +1,16 @@
 package import DecreeRows
 
-/// Makes a key what a command across shards has made of it. No client sends this: the coordinator has run the command on rows that it has
+/// Stores a key's state as computed by a cross-shard command. Clients never send this: the coordinator ran the command on rows that it
 /// read, and the shard has checked that they are unchanged (docs/internals/transactions.md, "Transactions across shards").
 package struct PutRow: WriteOperation {
-    /// The numbers are those of the codes.
+    /// The raw values are the operation codes.
     enum Form: UInt8, CaseIterable {
         case removed = 140
         case string = 141
         case collection = 142
     }
 
-    /// A commit can stop between two writes, so no write has more elements.
+    /// The maximum number of elements per write, since a commit can pause only between writes.
     private static let elementsMax: Int = 512
 
     var form: Form = .removed
@@ -18,21 +18,21 @@ package struct PutRow: WriteOperation {
     /// In milliseconds since 1970; 0 for never.
     var expiresAt: UInt64 = 0
     var kind: Collection.Kind = .hash
-    /// The collection takes the place of whatever the key has.
+    /// Whether the collection replaces the key's current value.
     var isNew: Bool = false
     var count: UInt64 = 0
     var details: [Int64] = []
-    /// Each event's letter and name, with a space between two.
+    /// The keyspace events, separated by spaces. Each is a letter followed by a name.
     var eventText: Bytes = []
-    /// This many of `strings` are the subkeys of elements that go.
+    /// How many leading `strings` are the subkeys of elements to remove.
     var removedCount: UInt32 = 0
-    /// After those, the subkey and the value of each element that is written. For a string, its value.
+    /// The removed subkeys, followed by the subkey and value of each element to write. For a string key, just its value.
     ///
-    /// A last string without a partner is the collection's order. Entries below feature level 4 ignore it, as release 0.3.0 does. So a
-    /// coordinator need not know the shard's level.
+    /// An unpaired last string is the collection's order. Entries below feature level 4 ignore it, as release 0.3.0 does, so a coordinator
+    /// need not know the shard's level.
     var strings: [Bytes] = [[]]
 
-    /// The writes that turn a key's former row into the staged one. `formerID` is the collection that the key has had, if that is still there.
+    /// Returns the writes that turn a key's former row into the staged one. `formerID` is the key's former collection, if it still exists.
     package static func all(for key: Key, in rows: StagedRows, formerID: UInt64?, events: [KeyEvent]) throws -> [PutRow] {
         var first = PutRow(key: key, eventText: Bytes(events.map { "\($0.letter)\($0.name)" }.joined(separator: " ").utf8))
         let state: KeyState? = try rows.state(of: key)
@@ -65,7 +65,7 @@ package struct PutRow: WriteOperation {
         return all
     }
 
-    /// Only the last one has the key's expiry, which may have passed.
+    /// Splits `changes` over several writes. Only the last one sets the key's expiry, which may already have passed.
     private func slices(of changes: [(key: Bytes, value: Bytes?)]) -> [PutRow] {
         stride(from: 0, to: max(changes.count, 1), by: Self.elementsMax).map { start in
             var slice: PutRow = self
@@ -152,7 +152,7 @@ package struct PutRow: WriteOperation {
         }
     }
 
-    /// Nil if the elements do not say which commands would write them: positions in a list, a stream's state, or TTLs of fields.
+    /// The equivalent Redis commands. Nil if the elements don't determine them, as for list positions, a stream's state, or field TTLs.
     private var elementCommands: CommandText? {
         let removed: [Bytes] = Array(strings.prefix(Int(removedCount)))
         let written: [Element] = stride(from: removed.count, to: strings.count - 1, by: 2).map {

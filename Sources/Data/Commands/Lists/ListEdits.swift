@@ -27,7 +27,7 @@ struct ListSet: WriteOperation {
         return .done
     }
 
-    /// After insertions or removals in the middle, an index has to be counted from the nearer end. `count` elements have been passed.
+    /// After insertions or removals in the middle, an index is found by counting from the nearer end. `progress.count` is the count so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows), let index = list.header.indexes(index, index)?.lowerBound,
             case let positions = ListPositions(list.header), !positions.areRegular(list.header.count)
@@ -77,7 +77,7 @@ struct ListInsert: SteppedWrite {
         coder.string(&element)
     }
 
-    /// Phase 0 looks for the pivot. `numbers` are the positions before it, of it and after it, or 0.
+    /// Phase 0 searches for the pivot. `progress.numbers` holds the positions of its predecessor, itself and its successor, or 0 for none.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .integer(0) }
         if progress.phase == 0 {
@@ -105,7 +105,7 @@ struct ListInsert: SteppedWrite {
     ) throws -> Bool {
         var lower = lower
         var positions = ListPositions(list.header)
-        // After many insertions the gap is used up. Then all elements before it move one step to the left.
+        // Many insertions can use up the gap. Then move all elements before it one `step` to the left.
         if upper - lower < 2 {
             let before = ElementRange(from: ListPositions.all.lower, to: ListPositions.subkey(upper))
             let (page, isLast) = try progress.page(of: before, list.header, in: rows, work: 2 * Work.write)
@@ -134,7 +134,7 @@ struct ListInsert: SteppedWrite {
 /// Removes elements that equal a value. Returns how many.
 struct ListRemove: SteppedWrite {
     var key: Key = []
-    /// A negative count removes from the end, and 0 removes all.
+    /// How many to remove. A negative count removes from the end, and 0 removes all.
     var count: Int64 = 0
     var element: Bytes = []
 
@@ -151,13 +151,13 @@ struct ListRemove: SteppedWrite {
         coder.string(&element)
     }
 
-    /// `progress.count` elements have been removed.
+    /// `progress.count` is the number of elements removed so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .integer(Int64(progress.count)) }
         let range = ListPositions(list.header).range(from: count < 0 ? .right : .left)
         let earlierCount = progress.count
         var found: [ElementRemoval] = []
-        // Any element may have to be removed.
+        // Charge some write work for each element, since any of them may have to be removed.
         let isDone = try progress.scan(range, of: list.header, in: rows, work: Work.write / 3, expected: ElementPages.firstLimit) {
             if $0.value == element { found.append(ElementRemoval($0)) }
             return count == 0 || earlierCount + found.count < count.magnitude
@@ -193,7 +193,7 @@ struct ListTrim: SteppedWrite {
         coder.number(&last)
     }
 
-    /// `numbers` say how many elements still have to go at each end.
+    /// `progress.numbers` holds how many elements remain to be removed at each end.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .done }
         if progress.numbers.isEmpty {

@@ -209,7 +209,7 @@ struct ListMove: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var list = try OpenCollection(existing: source, .list, in: rows) else { return .value(nil) }
-        // A destination of another kind must fail before the source changes.
+        // A destination of the wrong type must fail before the source changes.
         _ = try rows.collection(of: destination, .list)
         guard let element = try rows.listElement(at: from, of: list.header) else { return .value(nil) }
         if destination == source, list.header.count == 1 { return .value(element.value) }

@@ -61,7 +61,7 @@ struct ListGet: ReadOperation {
 struct ListFind: ReadOperation {
     var key: Key = []
     var element: Bytes = []
-    /// The first match that counts, from 1. A negative rank searches from the end.
+    /// Which match to start from, counting from 1. A negative rank searches from the end.
     var rank: Int64 = 1
     /// 0 finds all matches. -1 finds one, for a request without `COUNT`.
     var count: Int64 = -1

@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// The numbers are part of the log's format.
+/// The raw values are part of the log format.
 enum ListEnd: Int64, Sendable {
     case left = 0
     case right = 1
@@ -18,11 +18,11 @@ enum ListEnd: Int64, Sendable {
     var word: CommandText { self == .left ? "LEFT" : "RIGHT" }
 }
 
-/// The positions of a list's elements. Pushes leave a gap of `step` between two, so that `LINSERT` need not move other elements.
+/// The positions of a list's elements. Pushed elements are `step` apart, so that `LINSERT` need not move other elements.
 ///
-/// The details of a list are the positions of its first and last element, and the number of elements that lie within gaps.
+/// A list's `details` are the positions of its first and last element, and the number of elements that lie within the gaps.
 struct ListPositions {
-    /// The first element of a new list gets this position, so that the list can grow to both sides.
+    /// The position of a new list's first element, which lets the list grow in both directions.
     private static let middle: UInt64 = 1 << 63
     static let step: UInt64 = 1 << 16
     static let all = ElementRange(under: [1])
@@ -47,11 +47,11 @@ struct ListPositions {
     mutating func inserted(_ position: UInt64) { if !position.isMultiple(of: Self.step) { inGapsCount += 1 } }
     mutating func removed(_ position: UInt64) { if !position.isMultiple(of: Self.step) { inGapsCount -= min(1, inGapsCount) } }
 
-    /// Whether an element's position follows from its index.
+    /// Whether the elements are evenly spaced, so that a position can be computed from an index.
     func areRegular(_ count: UInt64) -> Bool { inGapsCount == 0 && last &- first == (count &- 1) &* Self.step }
 
-    /// All elements, beginning at one end. Popped elements may still be in the file. They lie outside of this range, so that a queue does not
-    /// pass them again for each pop.
+    /// Returns the range of all elements, starting at `end`. Popped elements may still be in the file, but lie outside this range, so a
+    /// queue does not rescan them on each pop.
     func range(from end: ListEnd) -> ElementRange {
         ElementRange(from: Self.subkey(first), to: Self.subkey(last) + [0], isReversed: end == .right)
     }
@@ -79,7 +79,7 @@ extension OpenCollection {
     mutating func removeListElements(_ elements: [ElementRemoval], from rows: inout some Rows) throws {
         guard !elements.isEmpty else { return }
         var positions = ListPositions(header)
-        // While only the ends of a regular list go, the new ends need no look-up.
+        // If only the ends of an evenly spaced list are removed, the new ends need no lookup.
         var areEndsKnown = positions.areRegular(header.count)
         for element in elements {
             try remove(element, from: &rows)
@@ -109,12 +109,12 @@ extension ReadableRows {
 
     func listElement(at end: ListEnd, of list: Collection) throws -> Element? {
         let positions = ListPositions(list)
-        // A range is looked up in the file too. A single element that was pushed lately is not.
+        // Try a point lookup first. A range query always reads the file, but the lookup of a recently pushed element does not.
         return try wholeElement(ListPositions.subkey(end == .left ? positions.first : positions.last), of: list)
             ?? elements(in: positions.range(from: end), of: list, limit: 1).first
     }
 
-    /// Takes one look-up while the positions are regular. Otherwise it counts the elements from the nearer end.
+    /// Returns the element at `index`. It takes one lookup if the positions are evenly spaced. Otherwise it counts from the nearer end.
     func listElement(atIndex index: Int64, of list: Collection) throws -> Element? {
         let count = Int64(clamping: list.count)
         let index = index < 0 ? index + count : index

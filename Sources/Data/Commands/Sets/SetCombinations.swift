@@ -5,7 +5,7 @@ import DecreeRows
 struct SetCombine: ReadOperation {
     var keys: [Key] = []
     var operation: SetOperation = .union
-    /// If present, it counts the members, up to this number. 0 counts all.
+    /// If set, the operation only counts the members, up to this limit. 0 means no limit.
     var countLimit: Int64?
 
     static let commands: [DataCommand] = [

@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// A set has an element without a value for each member.
+/// Set operations. A set has one element per member, with an empty value.
 extension OpenCollection {
     /// Does nothing if the set has the member.
     mutating func addMember(_ member: Bytes, in rows: inout some Rows, _ context: OperationContext) throws {
@@ -61,7 +61,7 @@ struct SetPop: WriteOperation {
     var key: Key = []
     var seed: UInt64 = 0
     var count: Int64 = 1
-    /// The request has no count, and the outcome is one value.
+    /// Whether the request had no count, so that the outcome is a single value.
     var isSingle: Bool = false
 
     /// `SPOP key [count]`
@@ -79,10 +79,10 @@ struct SetPop: WriteOperation {
     var code: OperationCode { .collection(32) }
     var onlyRemoves: Bool { true }
     var mayAnswerManyElements: Bool { count > 1 }
-    /// A smaller pop draws each member by itself, unless it takes steps.
+    /// Only a pop of more than 1024 members always takes ranges. A smaller one draws each member separately, unless it runs in steps.
     var hasSameEffectInSteps: Bool { count > 1024 }
 
-    /// A long pop takes the members from a random hash on, and then those from the beginning.
+    /// A long pop takes members in hash order from a random hash, and wraps around to the beginning.
     private var rangesOfLongPop: [ElementRange] {
         let start = MemberSubkey.from(seed)
         return [ElementRange(from: start, to: MemberSubkey.all.upper), ElementRange(from: MemberSubkey.all.lower, to: start)]
@@ -170,7 +170,7 @@ struct SetMove: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var set = try OpenCollection(existing: source, .set, in: rows) else { return .integer(0) }
-        // The destination's kind counts even if there is nothing to move.
+        // Check the destination's type even if there is nothing to move.
         _ = try rows.collection(of: destination, .set)
         guard let element = try rows.member(member, of: set.header) else { return .integer(0) }
         guard destination != source else { return .integer(1) }

@@ -3,16 +3,16 @@ import DecreeRows
 
 /// Orders the members of a sorted set by score, and finds their ranks.
 ///
-/// A member's *entry* is its score and its name, in bytes that sort as Redis sorts members. About every 64th member, chosen by its hash, is also a
-/// boundary of level 1, every 64th of those one of level 2, and so on. The element of a boundary counts the members from it to the next one of its
-/// level; another element counts those before the first. So a rank is the sum of a few counts, and a change corrects one count on each level. This
-/// is a skip list (Pugh, 1990) whose towers are chosen by hashes, so that every replica has the same.
+/// A member's *entry* is its score and name, encoded to sort as Redis sorts members. About every 64th member, chosen by its hash, is also a
+/// *boundary* of level 1, every 64th of those is one of level 2, and so on. A boundary's element counts the members from it to the next
+/// boundary of its level; another element counts those before the first. So a rank is the sum of a few counts, and a change updates one
+/// count per level. This is a skip list (Pugh, 1990) whose tower heights come from hashes, so every replica builds the same one.
 enum RankIndex {
     private static let entryTag: UInt8 = 2
     private static let boundaryTag: UInt8 = 3
     private static let bitsPerLevel = 6
     private static let levelMax = 8
-    /// What it costs to add or remove one member by itself.
+    /// The work to add or remove a single member.
     static let changeWork: Int = 3 * Work.lookUp + 4 * Work.write
 
     static func entry(_ score: Score, _ member: Bytes) -> Bytes { Bytes(ordered: score.order, member) }
@@ -28,7 +28,7 @@ enum RankIndex {
     }
     static func score(_ entry: Bytes) -> Score { Score(order: entry.orderedNumber()) }
 
-    /// The elements of the members, in their order.
+    /// Returns the subkey range of the entries from `lower` to `upper`.
     static func subkeys(from lower: Bytes, to upper: Bytes?, isReversed: Bool = false) -> ElementRange {
         ElementRange(from: [entryTag] + lower, to: upper.map { [entryTag] + $0 } ?? [entryTag + 1], isReversed: isReversed)
     }
@@ -48,13 +48,13 @@ enum RankIndex {
 
     // MARK: Changes
 
-    /// A member's entry comes or goes.
+    /// The insertion or removal of a member's entry.
     struct Change {
         let score: Score
         let member: Bytes
         let isInsertion: Bool
 
-        /// What it adds to a count, modulo 2^64.
+        /// The amount that the change adds to a count, modulo 2^64.
         fileprivate var difference: UInt64 { isInsertion ? 1 : .max }
         fileprivate var entry: Bytes { RankIndex.entry(score, member) }
 
@@ -64,7 +64,7 @@ enum RankIndex {
         }
     }
 
-    /// The header must not count the change yet. Where no work is counted, the boundaries follow with `settle`.
+    /// Applies a change that the header does not count yet. If `rows` does not count work, `settle` updates the boundaries later.
     static func change(_ change: Change, in open: inout OpenCollection, _ rows: inout some Rows) throws {
         guard !rows.countsWork else { return try applyAlone(change, to: &open, &rows) }
         if level(of: change.member) == 0 {
@@ -75,13 +75,14 @@ enum RankIndex {
         open.rankChanges.append(change)
     }
 
-    /// Leaves the same elements as applying each of the collected changes alone. They depend only on the members, and on the highest level
-    /// that the set has had.
+    /// Applies the collected changes in one batch. The result is the same as applying them one by one, since the elements depend only on
+    /// the members, and on the highest level that the set ever had.
     static func settle(_ open: inout OpenCollection, _ rows: inout some Rows) throws {
         let changes: [Change] = exchange(&open.rankChanges, with: [])
-        // Two numbers are sorted much faster than a change with its name.
+        // Sorting pairs of numbers is much faster than sorting the changes with their names.
         var order: [(score: UInt64, index: Int)] = changes.indices.map { (changes[$0].score.order, $0) }
-        // A new boundary counts the entries since the one before, so ascending ones count each once. The changes of one entry keep their order.
+        // A new boundary counts the entries since the previous one, so in ascending order each entry is counted once. Changes to the same
+        // entry keep their order.
         order.sort { one, other in
             if one.score != other.score { return one.score < other.score }
             let member: Bytes = changes[one.index].member
@@ -100,7 +101,7 @@ enum RankIndex {
         }
     }
 
-    /// Reads and writes each boundary once for all its entries, which ascend. None of them is a boundary.
+    /// Updates the boundaries' counts, reading and writing each boundary once. `changes` must be ascending, and none may be a boundary.
     private static func correctCounts(_ changes: [Change], in open: inout OpenCollection, _ rows: inout some Rows) throws {
         guard !changes.isEmpty else { return }
         let first: Bytes = try firstEntry(of: open.header, rows)
@@ -124,7 +125,7 @@ enum RankIndex {
         try open.remove(Element(subkey: subkey(change.score, change.member), value: change.score.text), from: &rows)
     }
 
-    /// Its reads and writes are what a `WorkLimit` counts, so they must never change.
+    /// Applies one change immediately. A `WorkLimit` counts its reads and writes, so they must never change.
     private static func applyAlone(_ change: Change, to open: inout OpenCollection, _ rows: inout some Rows) throws {
         if change.isInsertion {
             try insert(change.score, change.member, into: &open, &rows)
@@ -145,7 +146,7 @@ enum RankIndex {
         let rank = isRanked ? try count(from: [], to: entry, below: height + 1, first, in: open.header, rows) : 0
         for boundaryLevel in stride(from: 1, through: max(level, height), by: 1) {
             if boundaryLevel > height {
-                // Nothing above this level is counted yet.
+                // This level is new, so it has no counts yet.
                 try open.put(Bytes(ordered: rank), at: boundary(boundaryLevel, []), insteadOf: nil, in: &rows)
                 let rest = open.header.count - rank + 1
                 try open.put(Bytes(ordered: rest), at: boundary(boundaryLevel, entry), insteadOf: nil, in: &rows)
@@ -165,13 +166,13 @@ enum RankIndex {
         if level > height { open.header.details = [UInt64(level)] }
     }
 
-    /// Corrects no boundary.
+    /// Adds a member's entry without updating any boundary.
     static func addEntry(_ score: Score, _ member: Bytes, to open: inout OpenCollection, _ rows: inout some Rows) throws {
         try open.put(score.text, at: subkey(score, member), insteadOf: nil, in: &rows)
     }
 
-    /// Goes through the entries in their order. Returns false if more steps are needed. For each level, `strings` has the last boundary so
-    /// far, and `numbers` the members from there on.
+    /// Builds the boundaries by visiting the entries in order. Returns false if more steps are needed. For each level, `progress.strings`
+    /// holds the latest boundary, and `progress.numbers` the number of members from it on.
     static func addBoundaries(to open: inout OpenCollection, _ progress: inout WriteProgress, _ rows: inout some Rows) throws -> Bool {
         let (page, isLast) = try progress.page(of: subkeys(from: [], to: nil), open.header, in: rows, work: 1)
         var starts = progress.strings.isEmpty ? Array(repeating: [], count: levelMax) : progress.strings
@@ -212,7 +213,7 @@ enum RankIndex {
         }
     }
 
-    /// Removes neighbouring members at once: `entries` are their elements, ascending. The result is that of removing each by itself.
+    /// Removes adjacent members in one batch, with the same result as removing them one by one. `entries` must be ascending.
     static func remove(_ entries: [ElementRemoval], from open: inout OpenCollection, _ rows: inout some Rows) throws {
         guard let lowest = entries.first.map({ entry(at: $0.subkey) }), let highest = entries.last.map({ entry(at: $0.subkey) }) else {
             return
@@ -230,8 +231,8 @@ enum RankIndex {
         for entry in entries { try open.remove(entry, from: &rows) }
     }
 
-    /// Only the beginning of a level precedes it, so a search from here skips the rows that were removed from the front of a queue.
-    /// Empty if the set has no boundaries.
+    /// Returns the lowest entry, or an empty array if the set has no boundaries. Only each level's head element precedes it, so a search
+    /// that starts here skips the rows that were removed from the front of a queue.
     private static func firstEntry(of collection: Collection, from lowest: Bytes = [], _ rows: some ReadableRows) throws -> Bytes {
         guard height(collection) > 0 else { return [] }
         return try rows.indexElement(in: subkeys(from: lowest, to: nil), of: collection.id).map { entry(at: $0.subkey) } ?? []
@@ -251,7 +252,8 @@ enum RankIndex {
         try count(from: [], to: entry, below: height(collection) + 1, firstEntry(of: collection, rows), in: collection, rows)
     }
 
-    /// Calls `body` for each boundary with the members from it to the next one, until it returns false. `start` is a boundary, or the beginning.
+    /// Calls `body` for each boundary element of `level`, until it returns false. An element's value counts the members up to the next
+    /// boundary. `start` is a boundary, or empty for the beginning.
     private static func forEachBoundary(
         _ level: Int, from start: Bytes, to end: Bytes?, _ first: Bytes, in collection: Collection, _ rows: some ReadableRows,
         _ body: (Element) throws -> Bool
@@ -262,7 +264,7 @@ enum RankIndex {
         try rows.forEachElement(in: boundaries(level, from: start.isEmpty ? first : start, to: end), of: collection, body)
     }
 
-    /// `start` is a boundary of each level below, or the beginning.
+    /// Counts the entries from `start` up to `end`. `start` must be a boundary of every level below `level`, or empty for the beginning.
     private static func count(
         from start: Bytes, to end: Bytes, below level: Int, _ first: Bytes, in collection: Collection, _ rows: some ReadableRows
     ) throws -> UInt64 {
@@ -286,7 +288,7 @@ enum RankIndex {
 
     private static func entry(atBoundary subkey: Bytes) -> Bytes { Bytes(subkey.dropFirst(2)) }
 
-    /// The entry of the member with this rank; nil if there are not so many.
+    /// Returns the entry of the member with this rank, or nil if the rank is out of range.
     static func entry(at rank: UInt64, in collection: Collection, _ rows: some ReadableRows) throws -> Bytes? {
         guard rank < collection.count else { return nil }
         var start = Bytes()

@@ -9,13 +9,13 @@ extension Score {
         self.init(number)
     }
 
-    /// From a value of an outcome.
+    /// Parses a score from a value in an outcome.
     init?(answered text: Bytes?) { self.init(text: String(decoding: text ?? [], as: UTF8.self)) }
 }
 
 extension CommandRequest {
     func score(_ index: Int, else error: String = CommandFailure.notADecimal.errorText) throws(RequestError) -> Score {
-        // Most scores are whole, and need no `String`. An integer has no negative zero.
+        // Fast path for integer scores, which avoids a `String`. Zero is excluded, since an integer can't represent -0.
         if let whole = arguments.integer(index), whole != 0 { return Score(Double(whole)) }
         guard let score = Score(text: arguments.text(index)) else { throw RequestError(error) }
         return score
@@ -39,7 +39,7 @@ extension Reply {
     }
 }
 
-/// The outcome of the last two has members and scores, alternating.
+/// `scored` and `withoutScores` expect an outcome of alternating members and scores.
 extension ReplyForm {
     static let score: ReplyForm = .value { .score($0) }
     static let scored: ReplyForm = .values { $0.count.isMultiple(of: 2) ? .scoredMembers($0) : nil }

@@ -3,7 +3,7 @@ import DecreeRows
 
 /// The union, intersection or difference of sorted sets and sets.
 struct SortedSetCombination: Equatable, Sendable {
-    /// How the scores of one member are combined. The numbers are part of the log's format.
+    /// How the scores of one member are combined. The raw values are part of the log format.
     enum Aggregate: Int64 {
         case sum = 0
         case minimum = 1
@@ -23,7 +23,7 @@ struct SortedSetCombination: Equatable, Sendable {
     var keys: [Key] = []
     var operation: SetOperation = .union
     var aggregate: Aggregate = .sum
-    /// These two concern only `ZINTERCARD`, but the byte form always has them. A limit of 0 is none.
+    /// These two apply only to `ZINTERCARD`, but are always encoded. A limit of 0 means no limit.
     var countsOnly: Bool = false
     var countLimit: Int64 = 0
     /// One for each key, or none.
@@ -74,7 +74,8 @@ struct SortedSetCombination: Equatable, Sendable {
         return scores
     }
 
-    /// For a member of the scanned source at `index`, to which the scanned sources before have given `earlier`. Nil if the result lacks it.
+    /// Returns the combined score of a member of the scanned source at `index`, or nil if it is not in the result. `earlier` is its score
+    /// from the sources scanned before.
     fileprivate func score(
         of member: Element, at index: Int, after earlier: Double?, _ sources: Sources, in rows: some ReadableRows
     ) throws -> Double? {
@@ -82,7 +83,7 @@ struct SortedSetCombination: Equatable, Sendable {
             // A member of a set has the score 1.
             let product =
                 (sources.collections[index]?.kind == .set ? 1 : Score(bytes: value).number) * sources.weights[index]
-            // Redis takes 0 times infinity for 0 only in the first source of an intersection. Later it resets a sum, and is no extreme.
+            // Redis treats 0 * infinity as 0 only in an intersection's first source. Later it resets a sum, and MIN and MAX ignore it.
             if product.isNaN, let earlier, operation == .intersection, sources.isFourthLevel { return aggregate == .sum ? 0 : earlier }
             let score = product.isNaN ? 0 : product
             // Of 0 and -0, Redis keeps the first.
@@ -149,7 +150,7 @@ struct SortedSetCombine: ReadOperation {
     }
 }
 
-/// Returns how many members it has stored.
+/// Stores the union, intersection or difference of sorted sets. Returns the number of members stored.
 struct SortedSetStoreCombined: WriteOperation {
     var destination: Key = []
     var combination = SortedSetCombination()
@@ -178,7 +179,7 @@ struct SortedSetStoreCombined: WriteOperation {
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        // A dictionary's order differs between replicas.
+        // Sort, since a dictionary's order differs between replicas.
         let scores = try combination.scores(in: rows, context).sorted { $0.key.precedes($1.key) }
         return try rows.storeSortedSet(
             scores.map { ScoredMember(member: $0.key, score: Score($0.value)) }, at: destination, slot: context.slot)

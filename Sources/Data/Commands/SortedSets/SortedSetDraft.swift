@@ -1,11 +1,11 @@
 import DecreeRows
 
-/// Builds a sorted set in steps: its members in phase 1, their entries in phase 2, and the boundaries of `RankIndex` in phase 3. The last two
-/// need no look-ups. The elements are the same as after adding one member at a time.
+/// Builds a sorted set in steps: its members in phase 1, their entries in phase 2, and the `RankIndex` boundaries in phase 3. The last two
+/// phases need no lookups. The elements are the same as after adding one member at a time.
 struct SortedSetDraft {
     private(set) var set: OpenCollection
 
-    /// `addMembers` does a step of phase 1, and returns whether that was the last. The outcome is the number of members.
+    /// Runs one step. `addMembers` runs a step of phase 1, and returns true after the last one. The outcome is the number of members.
     static func proceed<Base: Rows>(
         _ progress: inout WriteProgress, for key: Key, expiry: Expiry = .never, on rows: inout Base, slot: UInt64,
         addMembers: (inout SortedSetDraft, inout WriteProgress, inout Base) throws -> Bool
@@ -24,7 +24,7 @@ struct SortedSetDraft {
         return .count(draft.set.header.count)
     }
 
-    /// `old` is the score that the member has; nil for a new one.
+    /// Writes a member's score. `old` is its current score, or nil for a new member.
     mutating func put(_ score: Score, at subkey: Bytes, insteadOf old: Score?, in rows: inout some Rows) throws {
         if old == nil { set.header.count += 1 }
         try set.put(score.bytes, at: subkey, insteadOf: old?.bytes, in: &rows)

@@ -3,7 +3,7 @@ package import DecreeRows
 
 /// Adds members, or changes their scores. Returns how many are new, unless the options say otherwise.
 package struct SortedSetAdd: WriteOperation {
-    /// The numbers are part of the log's format.
+    /// The raw values are part of the log format.
     struct Options: OptionSet, Sendable {
         let rawValue: Int64
 
@@ -17,7 +17,7 @@ package struct SortedSetAdd: WriteOperation {
         /// Adds to the score, and returns the sum.
         static let increments = Options(rawValue: 32)
 
-        /// Takes these words for as long as one of them comes next.
+        /// Consumes consecutive arguments that are among `words`.
         init(taking words: KeyValuePairs<StaticString, Options>, from arguments: inout CommandOptions) {
             self = []
             while let option = arguments.take(words) { insert(option) }
@@ -243,7 +243,7 @@ struct SortedSetPop: PopOperation {
     }
 }
 
-/// Returns how many members it has removed.
+/// Removes the members in a range. Returns how many.
 struct SortedSetRemoveRange: SteppedWrite {
     var key: Key = []
     var range = SortedSetRange()
@@ -273,7 +273,7 @@ struct SortedSetRemoveRange: SteppedWrite {
         range.operands(&coder)
     }
 
-    /// If one step is not enough, `numbers` are the range's first rank and its size. `count` members have been removed.
+    /// If it takes several steps, `progress.numbers` holds the range's first rank and size. `progress.count` is the number removed.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { return .integer(Int64(progress.count)) }
         var rest = range
@@ -313,7 +313,7 @@ extension SortedSetAdd: SlicedWrite {
     package var onlyAdds: Bool { !options.contains(.onlyExisting) }
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        // An increment can fail, and then the rest must not happen.
+        // An increment can fail, and the remaining members must then be skipped, so don't slice it.
         try options.contains(.increments) ? apply(to: &rows, in: context) : proceedInSlices(&progress, on: &rows, in: context)
     }
 }

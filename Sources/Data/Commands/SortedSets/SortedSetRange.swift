@@ -1,16 +1,16 @@
 import DecreeRESP
 import DecreeRows
 
-/// Some members of a sorted set, in their order: by rank, by score or by name. By default, all.
+/// A range of a sorted set's members by rank, score or name. The default is all members.
 struct SortedSetRange: Equatable, Sendable {
-    /// The numbers are part of the log's format.
+    /// The raw values are part of the log format.
     enum Order: Int64 {
         case rank = 0
         case score = 1
         case name = 2
     }
 
-    /// The numbers are part of the log's format.
+    /// The raw values are part of the log format.
     enum BoundKind: Int64 {
         case inclusive = 0
         case exclusive = 1
@@ -32,7 +32,7 @@ struct SortedSetRange: Equatable, Sendable {
     var bounds: Bounds = .ranks(0, -1)
     var isReversed: Bool = false
     var offset: Int64 = 0
-    /// Negative for all.
+    /// The maximum number of members. Negative means all.
     var count: Int64 = -1
 
     var order: Order {
@@ -43,7 +43,7 @@ struct SortedSetRange: Equatable, Sendable {
         }
     }
 
-    /// Every range has eight numbers, and those that its order does not use are 0. A range of names also has two strings.
+    /// Every range encodes eight numbers; those that its order does not use are 0. A range of names also has two strings.
     mutating func operands(_ coder: inout OperandCoder) {
         var order = order
         var kinds = (BoundKind.inclusive, BoundKind.inclusive)
@@ -111,7 +111,7 @@ extension SortedSetRange {
         case .score: bounds = .scores(try Bound(request.arguments.text(lower)), try Bound(request.arguments.text(upper)))
         case .name:
             bounds = .names(try Bound(request.bytes(lower)), try Bound(request.bytes(upper)))
-            // Nothing follows the end or precedes the beginning.
+            // A lower bound of `+` or an upper bound of `-` makes the range empty.
             if request.isWord(lower, "+") || request.isWord(upper, "-") { bounds = .ranks(1, 0) }
         }
     }
@@ -148,11 +148,11 @@ extension SortedSetRange.Bound<Bytes> {
 // MARK: - Reading
 
 extension SortedSetRange {
-    /// Redis scans a set of up to this size. So a range of names also works there if the scores differ but ascend with the names.
+    /// Redis scans sets up to this size linearly. In those, a range of names also works if the scores differ but ascend with the names.
     private static let scannedMax: Int = 128
     fileprivate static let skippedOneByOneMax: Int64 = 128
 
-    /// The subkeys of its members, without regard to offset and count; nil if it is empty. A range of ranks ends after `limit` members.
+    /// Returns the range's subkeys, ignoring offset and count, or nil if it is empty. A range of ranks ends after `limit` members.
     func subkeys(in set: Collection, _ rows: some ReadableRows) throws -> (range: ElementRange, limit: Int64)? {
         var start = Bytes()
         var end = Bytes?.none
@@ -194,7 +194,7 @@ extension ReadableRows {
         try forEachElement(in: range, of: set) { try body(RankIndex.entry(at: $0.subkey)) }
     }
 
-    /// The subkeys of the range, of which the first `skipped` and those after a further `count` do not belong to it. Nil if it is empty.
+    /// Resolves a range to its subkeys, the number of elements to skip, and the number to take after those. Returns nil if it is empty.
     func run(of range: SortedSetRange, in set: Collection) throws -> (subkeys: ElementRange, skipped: Int64, count: Int64)? {
         guard range.offset >= 0, range.count != 0, var (subkeys, count) = try range.subkeys(in: set, self) else { return nil }
         if range.count > 0 { count = min(count, range.count) }
@@ -227,7 +227,7 @@ extension ReadableRows {
         try forEachElement(in: run.subkeys, of: set, expected: run.expectedCount) { element in try run.pass { try body(element) } }
     }
 
-    /// The same without a copy of the elements, where the rows can do that.
+    /// Like `forEachElement`, but without copying the elements if the rows support that.
     func forEachElementInPlace(in range: SortedSetRange, of set: Collection, _ body: InPlaceElementVisitor) throws {
         guard var run = try run(of: range, in: set).map(MemberRun.init) else { return }
         if range.order == .rank { try expectToRead(elementCount: UInt64(clamping: run.rest)) }
@@ -238,7 +238,7 @@ extension ReadableRows {
     }
 }
 
-/// Counts off the elements among `subkeys` that belong to a range.
+/// Applies a range's offset and count while the elements of `subkeys` are visited.
 private struct MemberRun {
     let subkeys: ElementRange
     private var skipped: Int64

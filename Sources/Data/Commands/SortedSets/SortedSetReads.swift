@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// Returns the rank and the score, or no items.
+/// Returns a member's rank and score, or no items if the member does not exist.
 struct SortedSetRank: ReadOperation {
     var key: Key = []
     var isReversed: Bool = false
@@ -72,7 +72,7 @@ struct SortedSetCount: ReadOperation {
     }
 }
 
-/// Returns members and scores, alternating.
+/// Returns the members in a range and their scores, alternating.
 struct SortedSetReadRange: ReadOperation {
     var key: Key = []
     var range = SortedSetRange()
@@ -119,7 +119,7 @@ struct SortedSetReadRange: ReadOperation {
     }
 }
 
-/// Returns how many members it has stored.
+/// Stores a range of a sorted set under another key. Returns the number of members stored.
 struct SortedSetStoreRange: WriteOperation {
     var destination: Key = []
     var source: Key = []
@@ -147,7 +147,7 @@ struct SortedSetStoreRange: WriteOperation {
         return try rows.storeSortedSet(members ?? [], at: destination, slot: context.slot)
     }
 
-    /// `count` entries of the source have been passed.
+    /// `progress.count` is the number of source entries visited so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
         let set = try rows.collection(of: source, .sortedSet)
@@ -174,7 +174,7 @@ struct SortedSetStoreRange: WriteOperation {
 }
 
 extension KeyPositions {
-    /// Replaces the first key with a part of the second.
+    /// Overwrites the first key with data read from the second.
     static let storesFromOne: KeyPositions = .one(.overwrite, .update) + .run(2, 2, [.readOnly, .access])
 }
 

@@ -5,19 +5,19 @@ struct ScoredMember: Equatable, Sendable {
     var score: Score
 }
 
-/// The elements of the members in a range of a sorted set, for their removal.
+/// The elements to remove for a range of a sorted set's members.
 struct ScoredRun {
-    /// Those of `RankIndex`, ascending.
+    /// The members' `RankIndex` entries, ascending.
     private(set) var entries: [ElementRemoval] = []
     private(set) var members: [ElementRemoval] = []
 
-    /// What the removal of one member costs.
+    /// The work to remove one member.
     static let work: Int = 2 + 2 * Work.write
 
-    /// It has the first `limit` members, which is at least 1.
+    /// Collects the range's first `limit` members. `limit` must be at least 1.
     init(_ range: SortedSetRange, of set: Collection, in rows: some ReadableRows, limit: Int = .max) throws {
         try rows.forEachElement(in: range, of: set) { entry in
-            // Both zeros have the same subkey. The entry's text tells them apart.
+            // 0 and -0 have the same subkey, so the entry's text tells them apart.
             let score = entry.value == Self.negativeZero.text ? Self.negativeZero.score : RankIndex.score(at: entry.subkey)
             entries.append(ElementRemoval(entry))
             members.append(ElementRemoval(Element(subkey: MemberSubkey.of(RankIndex.member(at: entry.subkey)), value: score.bytes)))
@@ -29,7 +29,7 @@ struct ScoredRun {
     private static let negativeZero: (score: Score, text: Bytes) = (Score(-0.0), Score(-0.0).text)
 }
 
-/// A sorted set has an element with the score for each member, and the elements of `RankIndex`.
+/// Sorted set operations. A sorted set has one element per member, holding its score, plus the elements of `RankIndex`.
 extension OpenCollection {
     /// `old` is the member's current score; nil for a new member.
     mutating func setScore(_ score: Score, of member: Bytes, insteadOf old: Score?, in rows: inout some Rows) throws {
@@ -48,10 +48,10 @@ extension OpenCollection {
         try removeMember(element, from: &rows)
     }
 
-    /// Removes neighbouring members without a look-up for each.
+    /// Removes adjacent members without a lookup for each.
     mutating func remove(_ run: ScoredRun, from rows: inout some Rows) throws {
         try RankIndex.remove(run.entries, from: &self, &rows)
-        // In their order, so that the table passes each removed element only once.
+        // Remove in subkey order, so that the table passes each removed element only once.
         let order = run.members.indices.map { (hash: MemberSubkey.hash(at: run.members[$0].subkey), index: $0) }
         for (_, index) in order.sorted(by: { $0.hash < $1.hash }) { try remove(run.members[index], from: &rows) }
         header.count -= UInt64(run.members.count)
@@ -77,7 +77,7 @@ extension ReadableRows {
         try element(MemberSubkey.of(member), of: set).map(Score.init(bytes:))
     }
 
-    /// Nil if they take more than `bytesMax`.
+    /// Returns the range's members with their scores, or nil if they exceed `bytesMax`.
     func scoredMembers(
         in range: SortedSetRange = SortedSetRange(), of set: Collection, bytesMax: Int = Outcome.bytesMax
     ) throws -> [ScoredMember]? {
@@ -93,6 +93,6 @@ extension ReadableRows {
 }
 
 extension [ScoredMember] {
-    /// As an outcome has them: members and scores, alternating.
+    /// The members and scores, alternating, as in an outcome.
     var values: [Bytes?] { flatMap { [$0.member, $0.score.text] } }
 }

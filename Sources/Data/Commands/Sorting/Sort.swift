@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// Returns the elements of a list, a set or a sorted set in another order.
+/// Returns the elements of a list, a set or a sorted set, sorted as `SORT` asks.
 struct Sort: ReadOperation {
     var key: Key = []
     var isDescending: Bool = false
@@ -10,9 +10,9 @@ struct Sort: ReadOperation {
     /// A negative count takes all.
     var count: Int64 = -1
     var isUnsorted: Bool = false
-    /// As in Redis, the members of a set are sorted by their bytes for a script or for `STORE`, even if the request asks for no order.
+    /// Whether a set's members are sorted by their bytes even if no order is requested. As in Redis, this is for scripts and `STORE`.
     var ordersSets: Bool = false
-    /// The pattern of `BY`. Without one, it is empty, and each element is its own weight.
+    /// The `BY` pattern. If it is empty, each element is its own weight.
     var weightPattern: Bytes = []
     /// The patterns of `GET`.
     var resultPatterns: [Bytes] = []
@@ -47,7 +47,7 @@ struct Sort: ReadOperation {
             default: throw .syntax
             }
         }
-        // A pattern without a star gives all elements the same weight, so they stay as they are.
+        // A pattern without `*` gives all elements the same weight, so they stay unsorted.
         sort.isUnsorted = !sort.weightPattern.isEmpty && !sort.weightPattern.contains(UInt8(ascii: "*"))
         sort.key = try request.key(1)
         sort.ordersSets = destination != nil
@@ -86,7 +86,7 @@ struct Sort: ReadOperation {
         }
     }
 
-    /// Each pattern of `GET` multiplies the result. With `isBounded`, that fails at the size of the largest answer.
+    /// Computes the sorted result. Each `GET` pattern multiplies its size. With `isBounded`, it fails once it exceeds the answer limit.
     fileprivate func result(
         from rows: some ReadableRows, in context: OperationContext, isBounded: Bool
     ) throws -> Result<BoundedAnswer, CommandFailure> {
@@ -116,7 +116,7 @@ struct Sort: ReadOperation {
 
     func reorders(_ kind: Collection.Kind) -> Bool { !isUnsorted || ordersSets && kind == .set }
 
-    /// Nil if the element's weight has to be a number, and is none.
+    /// Returns the element with its weight, or nil if the weight must be a number and is not.
     func entry(of element: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws -> SortEntry? {
         if isUnsorted || isByText && weightPattern.isEmpty { return SortEntry(element: element) }
         let weight: Bytes? = weightPattern.isEmpty ? element : try value(of: weightPattern, for: element, in: rows, context)
@@ -125,12 +125,12 @@ struct Sort: ReadOperation {
         return Double(String(decoding: weight, as: UTF8.self)).flatMap { $0.isNaN ? nil : SortEntry(element: element, number: $0) }
     }
 
-    /// The indexes that `LIMIT` leaves.
+    /// Returns the indexes that `LIMIT` selects.
     func kept(of elementCount: Int) -> Range<Int> {
         (0..<elementCount).dropFirst(max(Int(clamping: offset), 0)).prefix(count < 0 ? .max : Int(clamping: count))
     }
 
-    /// Returns false as soon as `body` does.
+    /// Calls `body` with the value of each `GET` pattern, or with the element if there are none. Returns false as soon as `body` does.
     func forEachResult(of element: Bytes, in rows: some ReadableRows, _ context: OperationContext, _ body: (Bytes?) throws -> Bool) throws
         -> Bool
     {
@@ -150,7 +150,7 @@ struct Sort: ReadOperation {
         }
     }
 
-    /// `#` is the element itself. In any other pattern the element replaces the `*`, and `->` comes before the field of a hash.
+    /// Looks up a pattern's value. `#` is the element itself. Otherwise the element replaces the `*`, and `->` precedes a hash field.
     private func value(of pattern: Bytes, for element: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws -> Bytes? {
         if pattern == [UInt8(ascii: "#")] { return element }
         guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return nil }
@@ -183,7 +183,7 @@ struct SortInto: WriteOperation {
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        // Release 0.2.0 stores a result of any size, and its entries have to do the same here.
+        // Release 0.2.0 stores a result of any size, so its log entries must do the same here.
         switch try sort.result(from: rows, in: context, isBounded: !context.isSecondLevel) {
         case .failure(let failure): return .failed(failure)
         case .success(let result):

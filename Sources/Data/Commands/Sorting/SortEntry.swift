@@ -1,6 +1,6 @@
 import DecreeRows
 
-/// An element of a `SORT` with its weight, which is a text or a number. The elements break ties, so that every replica gets the same order.
+/// An element of a `SORT` with its weight, a string or a number. Ties are broken by the element, so every replica gets the same order.
 struct SortEntry {
     let element: Bytes
     var text: Bytes = []
@@ -11,14 +11,14 @@ struct SortEntry {
         return number != other.number ? number < other.number : element.precedes(other.element)
     }
 
-    /// Bytes that have the same order, whatever follows them.
+    /// An encoding that sorts like `precedes`, whatever bytes are appended to it.
     var orderedBytes: Bytes {
-        // The sum turns -0 into 0.
+        // Adding 0 turns -0 into 0.
         let bits: UInt64 = (number + 0).bitPattern
         return Self.terminated(text) + Bytes(ordered: number < 0 ? ~bits : bits | 1 << 63) + Self.terminated(element)
     }
 
-    /// A 1 follows each 0, and two zeros are the end.
+    /// Escapes each 0 as 0, 1, and appends 0, 0 as a terminator.
     private static func terminated(_ bytes: Bytes) -> Bytes {
         (bytes.contains(0) ? bytes.flatMap { $0 == 0 ? [0, 1] : [$0] } : bytes) + [0, 0]
     }

@@ -1,9 +1,9 @@
 import DecreeRows
 
-/// `SORT … STORE` in bounded memory. Phase 1 writes the elements into the draft, under subkeys that sort them. Phase 2 takes them out in that
-/// order, and pushes the results.
+/// Runs `SORT … STORE` in steps, in bounded memory. Phase 1 writes the elements into the draft, under subkeys that sort them. Phase 2
+/// removes them in that order, and pushes the results.
 ///
-/// `count` is the number of elements that the phase has passed. `numbers` is the size of the results so far.
+/// `progress.count` is the number of elements processed in this phase. `progress.numbers` holds the size of the results so far.
 struct SortSteps {
     let sort: Sort
     let source: Collection
@@ -12,10 +12,11 @@ struct SortSteps {
 
     private static let tag: UInt8 = 2
 
-    /// With a longer weight or element the sort takes one step. Many elements may share one weight, and its copies could fill the disk.
+    /// If a weight plus its element is longer, the sort runs in a single step. Many elements may share one weight, and its copies could
+    /// fill the disk.
     private static let entryBytesMax: Int = 1024
 
-    /// What has become of one element.
+    /// The result of processing one element.
     private enum Effect {
         case wrote(byteCount: Int)
         case failed(CommandFailure)
@@ -45,7 +46,7 @@ struct SortSteps {
                 drop(list, from: &rows)
                 return try SortInto(destination: destination, sort: sort).apply(to: &rows, in: context)
             }
-            // Other keys may be much longer than the elements that name them.
+            // Bound the bytes per step: values looked up by pattern may be much longer than the elements.
             guard byteCount <= bytesMax else {
                 progress.draft = list.header
                 progress.cursor = element.subkey
@@ -65,7 +66,7 @@ struct SortSteps {
 
     private func drop(_ list: OpenCollection, from rows: inout some Rows) {
         var draft: Collection = list.header
-        // The count decides whether the elements are deleted at once.
+        // Include the temporary elements: the count decides whether the elements are deleted immediately.
         draft.count += source.count
         rows.removeElements(of: draft)
     }
@@ -85,7 +86,7 @@ struct SortSteps {
         -> Effect
     {
         let element: Bytes = source.kind == .list ? found.value : MemberSubkey.member(found.subkey)
-        // A sorted set is read by its members, so it has to be sorted even to keep its order.
+        // A sorted set is read in member hash order, so it must be sorted by score even to keep its own order.
         let entry: SortEntry? =
             sort.isUnsorted && source.kind == .sortedSet
             ? SortEntry(element: element, number: Score(bytes: found.value).number) : try sort.entry(of: element, in: rows, context)

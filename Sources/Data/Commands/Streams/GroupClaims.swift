@@ -1,9 +1,9 @@
 import DecreeRESP
 import DecreeRows
 
-/// Transfers pending entries to a consumer. Returns those that it has transferred.
+/// Transfers pending entries to a consumer, and returns them.
 struct GroupClaim: WriteOperation {
-    /// What `time` means. The numbers are part of the log's format.
+    /// What `time` means. The raw values are part of the log format.
     enum TimeForm: Int64 {
         case now = 0
         case instant = 1
@@ -14,13 +14,13 @@ struct GroupClaim: WriteOperation {
     var group: Bytes = []
     var consumer: Bytes = []
     var idleMin: Int64 = 0
-    /// Returns no fields, and counts no delivery.
+    /// `JUSTID`: returns no fields, and does not increment the delivery count.
     var returnsOnlyIDs: Bool = false
-    /// Also takes entries that are not pending.
+    /// `FORCE`: also claims entries that are not pending.
     var isForced: Bool = false
     var deliveryCount: Int64?
     var timeForm: TimeForm = .now
-    /// When the entries count as delivered.
+    /// The delivery time to record for the entries.
     var time: Int64 = 0
     var ids: [StreamID] = []
 
@@ -32,7 +32,8 @@ struct GroupClaim: WriteOperation {
         return .write(claim, .tree.naming(group: claim.group, orKeys: [claim.key]))
     }
 
-    /// `XCLAIM key group consumer milliseconds id … [IDLE milliseconds] [TIME milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`
+    /// `XCLAIM key group consumer milliseconds id …`
+    /// `[IDLE milliseconds] [TIME milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> GroupClaim {
         var claim = GroupClaim()
         for index in 5..<request.count {
@@ -48,7 +49,7 @@ struct GroupClaim: WriteOperation {
             case "IDLE" where options.hasMore: (claim.timeForm, claim.time) = (.idleTime, try options.integer())
             case "TIME" where options.hasMore: (claim.timeForm, claim.time) = (.instant, try options.integer())
             case "RETRYCOUNT" where options.hasMore: claim.deliveryCount = try options.integer()
-            // Only Redis's own replication needs it.
+            // Ignored: only Redis's own replication needs it.
             case "LASTID" where options.hasMore: _ = try request.streamID(try options.next())
             default: throw RequestError("ERR Unrecognized XCLAIM option '\(request.arguments.prefix(word.index))'")
             }
@@ -96,7 +97,7 @@ struct GroupClaim: WriteOperation {
     fileprivate enum Effect {
         case claimed(Element)
         case skipped
-        /// The stream no longer has the entry, and now it is not pending either.
+        /// The entry is no longer in the stream, so it was removed from the pending entries too.
         case removed
     }
 
@@ -118,7 +119,7 @@ struct GroupClaim: WriteOperation {
             open.state.pendingCount += 1
             try open.save(in: &rows)
         }
-        // In Redis, an entry that becomes pending by force has one delivery before the claim adds its own.
+        // In Redis, an entry that `FORCE` makes pending starts with one delivery, before the claim adds its own.
         let oldCount: UInt64? = old?.count ?? (context.isFourthLevel ? 1 : nil)
         let count = deliveryCount.map(UInt64.init(clamping:)) ?? oldCount.map { $0 + (returnsOnlyIDs ? 0 : 1) } ?? 1
         try open.addPending(id, StreamDelivery(time: deliveryTime(at: now), count: count, consumer: consumer), in: &rows)
@@ -161,7 +162,7 @@ extension GroupClaim: SlicedWrite {
             let fits: Bool = try slice.ids.allSatisfy { id in
                 try rows.entry(id, of: stream).map { progress.answerFits(with: .items([answer(for: $0)]), in: context) } ?? true
             }
-            // It may claim only some of them. Only an attempt shows that.
+            // The answer may still fit if only some entries are claimed. The only way to find out is to apply the whole write.
             return fits ? nil : try apply(to: &rows, in: context)
         }
     }
@@ -221,7 +222,7 @@ struct GroupClaimNext: WriteOperation {
         guard var open = try OpenGroup(group, at: key, in: rows) else { return .failed(.noGroup) }
         let claim = GroupClaim(group: group, consumer: consumer, idleMin: idleMin, returnsOnlyIDs: returnsOnlyIDs)
         let countMax = min(max(Int(clamping: count), 1), scanCountMax)
-        // It examines ten entries for each one that it may return. One more gives the cursor.
+        // Examine up to ten entries for each one that may be returned. One more entry gives the cursor.
         let examinedMax = countMax * 10
         let range = StreamSubkey.pending(of: group, from: first)
         var pending = try rows.elements(in: range, of: open.stream.header, limit: examinedMax + 1)[...]
@@ -237,7 +238,7 @@ struct GroupClaimNext: WriteOperation {
             case .removed: removed.append(id.text)
             }
         }
-        // Release 0.2.0 knows a consumer only once it has claimed something.
+        // Release 0.2.0 creates a consumer only when it claims something.
         if !context.isSecondLevel { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.seenAt = now } }
         try open.stream.finish(in: &rows, slot: context.slot)
         return .items([.value((pending.first?.streamID ?? .zero).text), .items(claimed), .values(removed)])

@@ -12,7 +12,7 @@ extension DataCommand {
     }
 }
 
-/// Sets how far a consumer group has read, or creates a group that has read so far.
+/// Sets a consumer group's last delivered ID, or creates a group with that ID.
 struct GroupSetID: WriteOperation {
     var key: Key = []
     var createsGroup: Bool = false
@@ -120,7 +120,7 @@ struct GroupRemove: WriteOperation {
     var redisCommand: CommandText { "XGROUP DESTROY \(key: key) \(group)" }
 }
 
-/// Creates a consumer, and returns 1 if it is new. Or removes one, and returns how many entries it had pending.
+/// Creates a consumer and returns 1 if it is new, or removes a consumer and returns its number of pending entries.
 struct ConsumerChange: WriteOperation {
     var key: Key = []
     var removes: Bool = false

@@ -10,7 +10,7 @@ package struct GroupRead: WriteOperation {
     var ids: [StreamID] = []
     var group: Bytes = []
     var consumer: Bytes = []
-    /// Whether pending entries count as delivered again. Release 0.2.0 can't do that, so only the leader sets it, from feature level 3 on.
+    /// Whether reading pending entries counts as a redelivery. Release 0.2.0 can't do that, so only the leader sets it, from level 3 on.
     package var countsRedelivery: Bool = false
 
     package static let commands: [DataCommand] = .single(
@@ -22,20 +22,20 @@ package struct GroupRead: WriteOperation {
         let form: ReplyForm = .entries(byStream: read.keys)
         let command = ParsedCommand.write(
             read, form.naming(group: read.group, orKeys: read.keys, suffix: " in XREADGROUP with GROUP option"))
-        // Pending entries need no waiting.
+        // A read of pending entries never blocks.
         return read.readsPending ? command : options.blocking(command, for: .groupEntries(read.group))
     }
 
     package var readsPending: Bool { ids.contains { $0 != .last } }
 
-    /// Of the form that clients send.
+    /// The code number of the variant that clients send.
     package static let number: UInt8 = 102
 
     package var code: OperationCode { countsRedelivery ? .collection(108, level: 3) : .collection(Self.number) }
     package var name: String { countsRedelivery ? "group read again" : "group read" }
     package var variants: [GroupRead] { [GroupRead(), GroupRead(countsRedelivery: true)] }
     package var mayAnswerManyElements: Bool { true }
-    /// Otherwise a full answer ends at another entry.
+    /// With several keys or pending entries, a full answer would end at a different entry in steps.
     package var hasSameEffectInSteps: Bool { keys.count == 1 && !readsPending }
 
     package mutating func operands(_ coder: inout OperandCoder) {
@@ -62,8 +62,8 @@ package struct GroupRead: WriteOperation {
         return .items(answer)
     }
 
-    /// Phase n reads the nth stream. `outcomes` are the answers of the earlier streams and then this one's entries, and `count` is the size of
-    /// all entries. `numbers` are the number of those answers, and the ID of the last entry.
+    /// Phase n reads the nth stream. `progress.outcomes` holds the earlier streams' answers, followed by this stream's entries, and
+    /// `progress.count` is the size of all entries. `progress.numbers` holds the number of those answers, and the last entry's ID.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard progress.phase > 0 else {
             let isShort: Bool = count.map { $0 <= progress.affordable(OpenGroup.pendingWork * keys.count) } ?? false
@@ -88,7 +88,7 @@ package struct GroupRead: WriteOperation {
         let after: StreamID = readsPending ? StreamID(progress.numbers[1], progress.numbers[2]) : open.state.last
         let wanted: Int64 = (count ?? .max) - Int64(progress.outcomes.count - start)
         let page: Page = try page(after: after, atMost: wanted, of: open.stream.header, &progress, rows, in: context)
-        // Even the first entry is very long.
+        // Even the first entry exceeds the limit, so apply the write without steps.
         if page.isAnswerFull, progress.count == 0 { return try apply(to: &rows, in: context) }
         if page.count > 0 || !page.isAnswerFull {
             var slice: GroupRead = self
@@ -130,7 +130,7 @@ package struct GroupRead: WriteOperation {
             let size: Int =
                 try isPending
                 ? pendingAnswer(element.streamID, rows.entry(element.streamID, of: stream)).byteCount : element.streamEntryByteCount
-            // Earlier steps can't be undone if the answer turns out too large.
+            // Stop before the answer gets too large, since earlier steps can't be undone.
             page.isAnswerFull = byteCount + size >= (isPending ? bytesMax - 128 : bytesOfNewEntriesMax(in: context))
             guard !page.isAnswerFull else { return false }
             page.count = page.count + 1
@@ -156,7 +156,7 @@ package struct GroupRead: WriteOperation {
                 byteCount += $0.streamEntryByteCount
                 if context.rules >= .seventh, !entries.isEmpty, byteCount >= bytesOfNewEntriesMax(in: context) { return false }
                 entries.append($0)
-                // What does not fit comes with the next command.
+                // Entries that don't fit are left for the next command.
                 return entries.count < count ?? .max && byteCount < min(Outcome.bytesMax, context.answerBytesMax) / 2
             }
         }
@@ -169,14 +169,14 @@ package struct GroupRead: WriteOperation {
         }
         guard let last = entries.last?.streamID else { return [] }
         for entry in pending {
-            // After `XGROUP SETID` an entry may come a second time, also while it is pending.
+            // After `XGROUP SETID` an entry may be delivered again, even while it is pending.
             if try open.removePending(entry.streamID, from: &rows) { open.state.pendingCount = open.state.pendingCount.reduced(by: 1) }
             try open.addPending(entry.streamID, StreamDelivery(time: now, count: 1, consumer: consumer), in: &rows)
         }
         open.state.pendingCount += UInt64(pending.count)
         open.state.last = last
         let stream = open.stream.header
-        // Otherwise the count would depend on where a step ends.
+        // Derive an unknown count from the first entry, or it would depend on where a step ends.
         if open.state.readCount == nil, !context.isSecondLevel {
             open.state.readCount = try rows.addedCount(upTo: entries[0].streamID, in: stream)?.reduced(by: 1)
         }
@@ -186,7 +186,7 @@ package struct GroupRead: WriteOperation {
         return entries.map(\.streamEntry)
     }
 
-    /// An entry that has been removed from the stream comes without fields.
+    /// Returns the answer for a pending entry. One that was deleted from the stream has no fields.
     private func pendingAnswer(_ id: StreamID, _ entry: Element?) -> Outcome {
         entry?.streamEntry ?? .items([.value(id.text), .nullArray])
     }
@@ -331,7 +331,7 @@ struct GroupPending: ReadOperation {
         return .items(found)
     }
 
-    /// The number of pending entries, their first and last ID, and each consumer with its number.
+    /// Returns the number of pending entries, their first and last ID, and each consumer's pending count.
     private func summary(of state: StreamGroup, in stream: Collection, _ rows: some ReadableRows, _ rules: EntryRules) throws -> Outcome {
         let ends = try [false, true].map { isReversed in
             var range = StreamSubkey.pending(of: group)

@@ -1,14 +1,14 @@
 import DecreeRows
 
-/// A consumer group while a command changes it.
+/// A consumer group that a command is changing.
 struct OpenGroup {
     var stream: OpenCollection
     let name: Bytes
     var state: StreamGroup
-    /// What the group's element holds; nil until a new group is saved.
+    /// The stored value of the group's element; nil until a new group is saved.
     private var stored: Bytes?
 
-    /// What it costs to add or remove a pending entry.
+    /// The work to add or remove a pending entry.
     static let pendingWork: Int = 3 * (Work.lookUp + Work.write)
 
     /// Nil if the stream or the group does not exist.
@@ -54,7 +54,7 @@ struct OpenGroup {
         try stream.put(new.bytes, at: subkey, insteadOf: old, in: &rows)
     }
 
-    /// Removes a consumer and its pending entries. Returns how many these were.
+    /// Removes a consumer and its pending entries. Returns the number of those entries.
     mutating func removeConsumer(_ consumer: Bytes, from rows: inout some Rows) throws -> UInt64 {
         guard let stored = try rows.wholeElement(StreamSubkey.consumer(consumer, of: name), of: stream.header) else { return 0 }
         var count: UInt64 = 0
@@ -71,8 +71,8 @@ struct OpenGroup {
         return count
     }
 
-    /// Returns true if the step has room to remove all pending entries of the group, or of one consumer. Otherwise it removes some, and
-    /// counts them in `progress`.
+    /// Returns true if this step has enough work left to remove all pending entries of the group, or of `consumer`. Otherwise it removes
+    /// some, adds their number to `progress.count`, and returns false.
     mutating func leaveFewPending(of consumer: Bytes?, _ progress: inout WriteProgress, in rows: inout some Rows, slot: UInt64) throws
         -> Bool
     {
@@ -88,13 +88,13 @@ struct OpenGroup {
         return false
     }
 
-    /// The caller counts the entry for the group and for the consumer.
+    /// Adds a pending entry. The caller must update the pending counts of the group and the consumer.
     mutating func addPending(_ id: StreamID, _ delivery: StreamDelivery, in rows: inout some Rows) throws {
         try stream.put(delivery.bytes, at: StreamSubkey.pending(id, of: name), insteadOf: nil, in: &rows)
         try stream.put([], at: StreamSubkey.pending(id, of: name, delivery.consumer), insteadOf: nil, in: &rows)
     }
 
-    /// Updates the count of the entry's consumer; the caller updates that of the group. False if the entry was not pending.
+    /// Removes a pending entry, and updates its consumer's count; the caller updates the group's. Returns false if it was not pending.
     @discardableResult mutating func removePending(_ id: StreamID, from rows: inout some Rows) throws -> Bool {
         guard let consumer = try removeDelivery(id, from: &rows)?.consumer else { return false }
         try stream.remove(Element(subkey: StreamSubkey.pending(id, of: name, consumer), value: []), from: &rows)

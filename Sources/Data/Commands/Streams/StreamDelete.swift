@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// Removes entries by their IDs, with regard to the consumer groups. Returns an `Effect` for each ID.
+/// `XDELEX` and `XACKDEL`: removes entries by ID, handling consumer group references by `policy`. Returns an `Effect` for each ID.
 struct StreamDelete: SteppedWrite {
     private enum Effect: Int64 {
         case notFound = -1
@@ -10,7 +10,7 @@ struct StreamDelete: SteppedWrite {
     }
 
     var key: Key = []
-    /// The group for which it first acknowledges each entry. An entry that is not pending there stays.
+    /// The group for which each entry is acknowledged first. An entry that is not pending in it is not removed.
     var group: Bytes?
     var policy: StreamReferences.Policy = .keep
     var ids: [StreamID] = []
@@ -56,7 +56,7 @@ struct StreamDelete: SteppedWrite {
         coder.streamIDs(&ids)
     }
 
-    /// `numbers` are the effects so far.
+    /// `progress.numbers` holds the effects so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var stream = try OpenCollection(existing: key, .stream, in: rows) else {
             return .integers(ids.map { _ in Effect.notFound.rawValue })

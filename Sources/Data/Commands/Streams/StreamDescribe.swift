@@ -4,7 +4,7 @@ import DecreeRows
 
 /// Returns what `XINFO` shows.
 struct StreamDescribe: ReadOperation {
-    /// The numbers are part of the wire format.
+    /// The raw values are part of the wire format.
     enum Subject: Int64 {
         case stream = 0
         case groups = 1
@@ -14,7 +14,7 @@ struct StreamDescribe: ReadOperation {
 
     var key: Key = []
     var subject: Subject = .stream
-    /// For the whole stream: the most entries in each list. 0 sets no limit.
+    /// For `wholeStream`, the maximum number of entries in each list. 0 means no limit.
     var limit: Int64?
     /// The group whose consumers are asked for.
     var group: Bytes?
@@ -126,7 +126,7 @@ struct StreamDescribe: ReadOperation {
     }
 
     private static func header(_ summary: [Outcome]) -> [Reply] {
-        // Clients expect to learn how many blocks there are. Here a block is what `~` removes at once.
+        // Clients expect a count of radix tree nodes, so report blocks. Here a block is the unit that `~` trims.
         let blockCount: Int64 =
             if case .integer(let count) = summary[0], count > 0 { (count - 1) / StreamTrimming.entriesPerBlock + 1 } else { 0 }
         let firstID: Reply = if case .items(let entry) = summary[5], let id = entry.first { Reply(tree: id) } else { .text("0-0") }

@@ -3,7 +3,7 @@ import DecreeRows
 
 /// Adds an entry, and returns its ID.
 struct StreamAdd: SteppedWrite {
-    /// How much of the ID the client has given. The numbers are part of the log's format.
+    /// How much of the ID the client gave. The raw values are part of the log format.
     enum GivenPart: Int64 {
         case nothing = 0
         case milliseconds = 1
@@ -65,7 +65,7 @@ struct StreamAdd: SteppedWrite {
         coder.strings(&fields)
     }
 
-    /// From phase 1 on it only trims.
+    /// Phase 0 adds the entry. Later steps only trim.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         if onlyIfExists, try rows.collection(of: key, .stream) == nil { return .value(nil) }
         var stream = try OpenCollection(key, .stream, in: rows)

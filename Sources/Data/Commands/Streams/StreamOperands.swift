@@ -17,7 +17,7 @@ extension CommandRequest {
     func streamID(_ index: Int) throws(RequestError) -> StreamID { try StreamID(parsing: arguments.text(index)) }
     func streamIDs(from first: Int) throws(RequestError) -> [StreamID] { try (first..<max(first, count)).map(streamID) }
 
-    /// An inclusive bound of a range, from `-`, `+`, an ID, or `(` and an ID that is excluded. Nil if no ID lies beyond an excluded one.
+    /// Parses `-`, `+`, an ID, or `(` and an excluded ID, as an inclusive bound. Returns nil if no ID lies beyond the excluded one.
     func streamBound(_ index: Int, isLower: Bool) throws(RequestError) -> StreamID? {
         let text = arguments.text(index)
         if text == "-" { return .zero }
@@ -39,7 +39,7 @@ extension OperandCoder {
 
     mutating func streamIDs(_ ids: inout [StreamID]) { each(&ids, .zero) { $0.streamID(&$1) } }
 
-    /// -1 stands for nil.
+    /// Visits an optional count. Nil is encoded as -1.
     mutating func optionalCount(_ count: inout Int64?) {
         var value = count ?? -1
         number(&value)

@@ -88,7 +88,7 @@ package struct StreamRead: ReadOperation {
 }
 
 extension ReadableRows {
-    /// Nil if the answer would be too large.
+    /// Returns up to `count` entries of the range, or nil if the answer would be too large.
     fileprivate func entries(in range: ElementRange, of stream: Collection, count: Int64?) throws -> [Outcome]? {
         var found: [Outcome] = []
         var byteCount = 0
@@ -106,7 +106,7 @@ extension ReadableRows {
 struct StreamReadOptions {
     private static let repetitionsMax: Int = 16
 
-    /// `XREAD` has only the keys, the count and the IDs.
+    /// The parsed operands. `XREAD` uses only the keys, the count and the IDs.
     private(set) var read = GroupRead()
     private var timeoutMilliseconds: Int64?
 
@@ -137,7 +137,7 @@ struct StreamReadOptions {
         guard hasGroup == isForGroup else { throw RequestError("ERR Missing GROUP option for XREADGROUP") }
         let firstID = (options.index + request.count) / 2
         let keys = try request.keys(options.index..<firstID)
-        // Each mention of a stream has an answer of its own, so a short request could ask for any amount of memory.
+        // Each repetition of a stream gets its own answer, so a short request could otherwise use unbounded memory.
         guard keys.count <= Self.repetitionsMax || keys.count - Set(keys).count <= Self.repetitionsMax else {
             throw RequestError(limit: "ERR the list of streams repeats keys more than \(Self.repetitionsMax) times: name each stream once")
         }

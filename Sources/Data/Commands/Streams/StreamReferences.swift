@@ -1,8 +1,8 @@
 import DecreeRows
 
-/// What the removal of entries does about the consumer groups that still refer to them.
+/// Handles the consumer groups that still refer to entries being removed.
 struct StreamReferences {
-    /// The numbers are part of the log's format.
+    /// The raw values are part of the log format.
     enum Policy: UInt8 {
         /// A removed entry stays pending.
         case keep = 0
@@ -20,7 +20,7 @@ struct StreamReferences {
     private let groups: [Bytes]
     /// No entry after this ID may be removed.
     let lastRemovable: StreamID
-    /// Of the group that has the most.
+    /// The largest number of pending entries in any group.
     let pendingCount: UInt64
 
     init(_ policy: Policy, of stream: Collection, in rows: some ReadableRows) throws {
@@ -31,7 +31,7 @@ struct StreamReferences {
         lastRemovable = policy == .onlyAcknowledged ? all.map(\.state.last).min() ?? .last : .last
     }
 
-    /// What the references to one entry cost.
+    /// The work to handle the references to one entry.
     var work: Int { groups.count * (policy == .delete ? OpenGroup.pendingWork : Work.lookUp) }
 
     func allowsRemoval(of id: StreamID, from stream: Collection, in rows: some ReadableRows) throws -> Bool {
@@ -39,7 +39,7 @@ struct StreamReferences {
         return try id <= lastRemovable && groups.allSatisfy { try rows.delivery(id, of: $0, in: stream) == nil }
     }
 
-    /// Takes the entry out of all groups, if the policy asks for that.
+    /// Removes the entry from every group's pending entries, if the policy is `delete`.
     func release(_ id: StreamID, of stream: inout OpenCollection, in rows: inout some Rows) throws {
         guard policy == .delete else { return }
         for group in groups { _ = try stream.acknowledge(id, for: group, in: &rows) }
@@ -47,7 +47,7 @@ struct StreamReferences {
 }
 
 extension OpenCollection {
-    /// False if the group does not exist, or the entry is not pending in it.
+    /// Acknowledges an entry. Returns false if the group does not exist, or the entry is not pending in it.
     mutating func acknowledge(_ id: StreamID, for group: Bytes, in rows: inout some Rows) throws -> Bool {
         guard var open = try OpenGroup(group, of: self, in: rows), try open.removePending(id, from: &rows) else { return false }
         open.state.pendingCount = open.state.pendingCount.reduced(by: 1)

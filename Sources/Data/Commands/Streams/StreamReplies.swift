@@ -33,12 +33,13 @@ extension ReplyForm {
 
     static let tree: ReplyForm = .items { Reply(tree: .items($0)) }
 
-    /// For a command that does not tell a missing key from a missing group. The outcome does not say which of several keys it was.
+    /// Adds the `NOGROUP` error for a command that does not distinguish a missing key from a missing group. It lists all keys, since the
+    /// outcome does not say which one failed.
     func naming(group: Bytes, orKeys keys: [Key], suffix: String = "") -> ReplyForm {
         explaining(.noGroup, as: "NOGROUP No such key \(Self.quoted(keys: keys)) or consumer group \(Self.quoted(group))\(suffix)")
     }
 
-    /// For a command that has another error for a missing key.
+    /// Adds the `NOGROUP` error for a command that has a separate error for a missing key.
     func naming(group: Bytes, of key: Key) -> ReplyForm {
         explaining(.noGroup, as: "NOGROUP No such consumer group \(Self.quoted(group)) for key name \(Self.quoted(keys: [key]))")
     }

@@ -1,6 +1,6 @@
 import DecreeRows
 
-/// The details in a stream's row.
+/// A stream's metadata, stored in the `details` of its row.
 struct StreamState {
     var last: StreamID
     /// The number of entries that were ever added.
@@ -46,7 +46,7 @@ enum StreamSubkey {
         ElementRange(from: entry(first), to: entry(last) + [0], isReversed: isReversed)
     }
 
-    /// Earlier releases miss the names that begin with nine bytes 0xFF, and their entries have to do the same here.
+    /// The range of a group's consumers. Earlier releases skip names that begin with nine 0xFF bytes, so their log entries must too.
     static func consumers(of group: Bytes, _ rules: EntryRules) -> ElementRange {
         let prefix: Bytes = consumer([], of: group)
         return rules >= .fifth ? ElementRange(under: prefix) : ElementRange(from: prefix, to: prefix + Bytes(repeating: 0xFF, count: 9))
@@ -67,11 +67,11 @@ extension Element {
     /// An entry as `XRANGE` returns it.
     var streamEntry: Outcome { .items([.value(streamID.text), .values(StreamFields.fields(value))]) }
 
-    /// What an entry counts towards the size of an answer.
+    /// The bytes that an entry counts toward an answer's size.
     var streamEntryByteCount: Int { BoundedAnswer.byteCount(of: value.count) + 48 }
 }
 
-/// The value of an entry: its fields and values. Each begins with its length and a colon, so that people can read it.
+/// Encodes an entry's fields and values as one value. Each is prefixed by its length and a colon, which keeps it human-readable.
 enum StreamFields {
     static func bytes(_ fields: [Bytes]) -> Bytes {
         var bytes: Bytes = []
@@ -100,7 +100,7 @@ enum StreamFields {
 struct StreamGroup {
     /// The last ID that was delivered.
     var last: StreamID
-    /// Nil if it is unknown, because the group began in the middle or entries were removed.
+    /// How many entries the group has read. Nil if that is unknown, because the group started mid-stream or entries were removed.
     var readCount: UInt64?
     var pendingCount: UInt64 = 0
 
@@ -191,7 +191,7 @@ extension ReadableRows {
         try named(in: StreamSubkey.consumers(of: group, rules), of: stream, budget).map { ($0, StreamConsumer(bytes: $1)) }
     }
 
-    /// Each subkey consists of the range's lower bound and a name.
+    /// Returns the names and values in a range whose subkeys consist of its lower bound followed by a name.
     private func named(in range: ElementRange, of stream: Collection, _ budget: AnswerBudget) throws -> [(name: Bytes, value: Bytes)] {
         var budget: AnswerBudget = budget
         var found: [(name: Bytes, value: Bytes)] = []
@@ -206,7 +206,7 @@ extension ReadableRows {
     /// How many entries the group has not read yet. Nil if that is unknown.
     func lag(of group: StreamGroup, in stream: Collection) throws -> UInt64? {
         let state: StreamState = stream.streamState
-        // A deleted entry that the group has not read would count as one that is left.
+        // `readCount` is misleading if an unread entry was deleted, since that entry would count as lag.
         let isCountExact: Bool = stream.count == 0 || state.removed == .zero || state.removed < group.last
         return try ((isCountExact ? group.readCount : nil) ?? addedCount(upTo: group.last, in: stream)).map(state.addedCount.reduced(by:))
     }

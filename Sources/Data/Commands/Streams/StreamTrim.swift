@@ -48,7 +48,7 @@ struct StreamTrimming: Equatable {
         case before(StreamID)
     }
 
-    /// Redis keeps this many entries together. Here a block ends at each hundredth entry that was ever added.
+    /// The number of entries that Redis stores in one block. Here a block ends at every hundredth entry ever added.
     static let entriesPerBlock: Int64 = 100
 
     var rule: Rule = .keepAll
@@ -58,7 +58,7 @@ struct StreamTrimming: Equatable {
     var isInBlocks: Bool = false
     var policy: StreamReferences.Policy = .keep
 
-    /// Takes the policy that a request has named. As in Redis, only `KEEPREF` trims by blocks.
+    /// Sets the policy that the request named. As in Redis, only `KEEPREF` trims by blocks.
     mutating func follow(_ named: StreamReferences.Policy?) {
         guard let named, named != .keep, rule != .keepAll else { return }
         policy = named
@@ -81,7 +81,7 @@ struct StreamTrimming: Equatable {
         if policy != .keep { coder.choice(&policy) }
     }
 
-    /// Returns false if more steps are needed. `progress.count` is how many entries it has removed.
+    /// Runs one step of trimming. Returns false if more steps are needed. `progress.count` is the number of entries removed so far.
     func trim(_ stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows, hasAdded: Bool = false) throws
         -> Bool
     {
@@ -108,7 +108,7 @@ struct StreamTrimming: Equatable {
         return isLast
     }
 
-    /// Passes over the entries that the policy keeps. The cursor spares the next step a second look at them.
+    /// Trims while skipping the entries that the policy keeps. The cursor saves the next step from examining them again.
     private func trim(
         _ stream: inout OpenCollection, upTo countMax: Int, in range: ElementRange, hasAdded: Bool, _ progress: inout WriteProgress,
         _ rows: inout some Rows
@@ -132,14 +132,14 @@ struct StreamTrimming: Equatable {
         return isLast
     }
 
-    /// With `~`, only one of this many additions looks behind the pending entries, or each would take as long as their backlog is. `limit` has
-    /// to cover the additions in between. A power of two comes round also while the backlog changes.
+    /// With `~`, only one in this many additions scans past the pending entries, or each would take time proportional to the backlog.
+    /// `limit` must cover the additions in between. A power of two still comes due while the backlog changes.
     private func passInterval(_ references: StreamReferences) -> UInt64 {
         guard references.pendingCount > Self.entriesPerBlock, limit > 1 else { return 1 }
         return 1 << (63 - min(references.pendingCount, UInt64(limit) / 2).leadingZeroBitCount)
     }
 
-    /// Rounds a number of oldest entries down to the end of a block, if only whole blocks go.
+    /// With `isInBlocks`, rounds a number of oldest entries down to a block boundary.
     private func wholeBlocks(_ count: Int, of stream: Collection) -> Int {
         guard isInBlocks else { return count }
         let earlierCount = stream.streamState.addedCount.reduced(by: stream.count)
@@ -168,7 +168,7 @@ extension StreamTrimming {
             isByLength
             ? .length(UInt64(try options.integer(from: 0, else: "ERR The MAXLEN argument must be >= 0.")))
             : .before(try options.request.streamID(try options.next()))
-        // If no entry is to be left, Redis also removes the last block, which is not full.
+        // With `MAXLEN ~ 0`, Redis also removes the last, partial block.
         isInBlocks = isApproximate && rule != .length(0)
         // Redis has the same default, so that no command takes long.
         limit = isApproximate ? 100 * Self.entriesPerBlock : 0

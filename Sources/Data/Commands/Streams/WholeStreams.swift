@@ -2,7 +2,7 @@ import DecreeRDB
 import DecreeRows
 
 extension ReadableRows {
-    /// `countMax` limits the entries, and the pending entries of each consumer. Nil if they are too large for an answer.
+    /// Reads a whole stream. `countMax` limits the entries, and each consumer's pending entries. Nil if it is too large for an answer.
     func wholeStream(_ stream: Collection, countMax: Int = .max, _ rules: EntryRules, budget: AnswerBudget = .unlimited) throws
         -> WholeStream?
     {
@@ -19,7 +19,7 @@ extension ReadableRows {
         return whole
     }
 
-    /// `budget` is for a reply that names the consumer of each pending entry.
+    /// Reads a stream's state and groups. `budget` is charged for a reply that repeats the consumer's name for each pending entry.
     func streamWithoutEntries(
         _ stream: Collection, countMax: Int = .max, bytesMax: Int = .max, _ rules: EntryRules, budget: AnswerBudget = .unlimited
     ) throws -> WholeStream? {
@@ -47,7 +47,7 @@ extension ReadableRows {
 }
 
 extension Rows {
-    /// Replaces the key's value and TTL. Requires that the stream is consistent.
+    /// Stores a stream, replacing the key's value and TTL. The stream must be consistent.
     mutating func storeStream(_ whole: WholeStream, at key: Key, slot: UInt64) throws {
         var stream = try OpenCollection(replacing: key, .stream, in: &self)
         stream.header.count = UInt64(whole.entries.count)

@@ -1,12 +1,12 @@
 /// The longest common subsequence of two values, for `LCS`.
 ///
-/// Whether a byte of the other value makes the subsequence longer takes one bit. So a row of the usual table is computed 64 cells at a
-/// time: Crochemore and others, "A fast and practical bit-vector algorithm for the longest common subsequence problem" (2001).
+/// One bit records whether a byte of the other value lengthens the subsequence, so a row of the usual table is computed 64 cells at a time:
+/// Crochemore and others, "A fast and practical bit-vector algorithm for the longest common subsequence problem" (2001).
 struct CommonSubsequence {
-    /// Cells of the table: Redis's limit, which has four bytes for each cell and 512 MiB.
+    /// The maximum number of table cells. It matches Redis's limit of 512 MiB at four bytes per cell.
     static let cellsMax: Int = 128 << 20
 
-    /// A part that both values have in common, without a gap.
+    /// A contiguous run that both values have in common.
     struct Match: Hashable {
         var one: ClosedRange<Int>
         var other: ClosedRange<Int>
@@ -15,8 +15,8 @@ struct CommonSubsequence {
     private let one: [UInt8]
     private let other: [UInt8]
     private let wordCount: Int
-    /// A row for each byte of `one`. A bit is 0 if the subsequence with the other value's bytes up to there is longer than the one without the
-    /// last of them.
+    /// One row of bits for each byte of `one`. Bit `j` is 0 if byte `j` of `other` lengthens the subsequence found with the bytes before
+    /// it.
     private let rows: [UInt64]
     let length: Int
 
@@ -49,7 +49,7 @@ struct CommonSubsequence {
         length = row.reduce(0) { $0 + (~$1).nonzeroBitCount }
     }
 
-    /// For each byte that occurs in `one`: a bit for each position where `other` has it. `first` says where the byte's words begin.
+    /// Returns, for each byte value in `one`, a bitmap of its positions in `other`. `first[byte]` is the index of that bitmap in `words`.
     private static func positions(of one: [UInt8], in other: [UInt8], wordCount: Int) -> (first: [Int], words: [UInt64]) {
         var first = [Int](repeating: -1, count: 256)
         var count = 0
@@ -64,7 +64,7 @@ struct CommonSubsequence {
         return (first, words)
     }
 
-    /// From the last to the first, as Redis returns them.
+    /// The common runs from last to first, as Redis returns them.
     var matches: [Match] {
         var matches: [Match] = []
         var i = one.count - 1

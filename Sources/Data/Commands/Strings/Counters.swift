@@ -100,6 +100,6 @@ struct IncrementDecimal: WriteOperation {
 }
 
 extension Bytes {
-    /// Nil unless these are the digits that Redis would write for an integer.
+    /// The bytes parsed as an integer. Nil unless they are exactly the digits that Redis would write for it.
     var asInteger: Int64? { withUnsafeBytes { Int64(digits: $0) } }
 }

@@ -1,16 +1,16 @@
-/// A number for `INCRBYFLOAT`.
+/// A decimal number for `INCRBYFLOAT`.
 ///
-/// Redis adds in the machine's `long double`, whose digits differ between processors. Replicas must not differ. So the sum is exact here, and
+/// Redis adds with the machine's `long double`, whose digits differ between processors. Replicas must agree, so here the sum is exact, and
 /// only the result is rounded.
 struct DecimalNumber: Hashable, Sendable {
-    /// Longer texts are refused, as by Redis.
+    /// Longer input is rejected, as in Redis.
     private static let textBytesMax = 5_119
-    /// Numbers have to lie between 10 to these powers: about what a `long double` holds.
+    /// The range of decimal exponents, roughly that of a `long double`.
     private static let powerMax = 4_932
     private static let powerMin = -4_950
     private static let decimalsMax = 17
 
-    /// From the highest to the lowest, without zeros at the front. Empty for 0.
+    /// The digits, most significant first, without leading zeros. Empty for 0.
     private let digits: [UInt8]
     /// The power of ten of the last digit.
     private let power: Int
@@ -26,7 +26,7 @@ struct DecimalNumber: Hashable, Sendable {
         self.isInfinite = isInfinite
     }
 
-    /// Takes what C takes as a decimal number, and infinities. Nil for anything else.
+    /// Parses a decimal number in C's syntax, or an infinity. Returns nil for anything else.
     init?(text: [UInt8]) {
         guard text.count <= Self.textBytesMax else { return nil }
         var rest = text[...]
@@ -65,7 +65,7 @@ struct DecimalNumber: Hashable, Sendable {
         return digits.map { $0 - UInt8(ascii: "0") }
     }
 
-    /// Large exponents are cut: they are beyond every limit anyway.
+    /// Parses an exponent. Large ones are clamped, since they exceed every limit anyway.
     private static func exponent(_ text: ArraySlice<UInt8>) -> Int? {
         var rest = text
         let isNegative = rest.first == UInt8(ascii: "-")
@@ -110,7 +110,7 @@ struct DecimalNumber: Hashable, Sendable {
         return longer
     }
 
-    /// `one` is not below `other`.
+    /// Requires `one` >= `other`.
     private static func subtracted(_ one: [UInt8], _ other: [UInt8]) -> [UInt8] {
         var rest = one
         let shift = one.count - other.count
@@ -123,13 +123,13 @@ struct DecimalNumber: Hashable, Sendable {
         return rest
     }
 
-    /// At most 17 decimals, without zeros at the end and without an exponent. A number halfway between two is rounded to the even one.
+    /// The number with at most 17 decimals, no trailing zeros and no exponent. Ties round to even.
     var text: [UInt8] {
         let rounded = self.rounded
         guard !rounded.digits.isEmpty else { return [UInt8(ascii: "0")] }
         var digits = rounded.power > 0 ? rounded.digits(downTo: 0) : rounded.digits
         let decimals = max(-rounded.power, 0)
-        // One digit stands before the point.
+        // Pad with zeros, so that there is a digit before the point.
         if digits.count <= decimals { digits.insert(contentsOf: repeatElement(0, count: decimals + 1 - digits.count), at: 0) }
         var text = digits.map { $0 + UInt8(ascii: "0") }
         if decimals > 0 {

@@ -19,7 +19,7 @@ package struct SetString: WriteOperation {
         var condition: Condition = .always
         var returnsPrevious: Bool = false
         var timeToLive: TimeToLive?
-        /// `KEEPTTL` also holds where the key was a collection. Release 0.2.0 drops that TTL, so this needs feature level 3.
+        /// Whether `KEEPTTL` also applies if the key was a collection. Release 0.2.0 drops that TTL, so this needs feature level 3.
         var keepsAnyTTL: Bool = false
     }
 
@@ -46,10 +46,10 @@ package struct SetString: WriteOperation {
 
     package var condition: Condition { options.condition }
     package var returnsPrevious: Bool { options.returnsPrevious }
-    /// Nil has the effect of `unlimited`, in a shorter entry that needs no time.
+    /// Nil has the same effect as `unlimited`, but gives a shorter entry that needs no timestamp.
     package var timeToLive: TimeToLive? { options.timeToLive }
 
-    /// The same write as feature level 3 has it. Nil without `KEEPTTL`.
+    /// A copy of this write with the feature level 3 behavior of `KEEPTTL`. Nil without `KEEPTTL`.
     package var keepingAnyTTL: SetString? {
         guard timeToLive == .unchanged else { return nil }
         var set: SetString = self
@@ -108,7 +108,7 @@ package struct SetString: WriteOperation {
                 guard options.timeToLive == nil else { throw .syntax }
                 options.timeToLive = timeToLive
             } else if let condition = try Condition(&words) {
-                // Repeating the same condition is no contradiction.
+                // The same condition may be repeated.
                 guard options.condition == .always || options.condition == condition else { throw .syntax }
                 options.condition = condition
             } else {
@@ -130,7 +130,7 @@ package struct SetString: WriteOperation {
     package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }
     package var inlineKey: Key? { key }
 
-    // A plain `SET` has only empty flags and its value. It is so frequent that the next three spare it the coder.
+    // A plain `SET` encodes only zero flags and its value. It is so frequent that the next three members bypass `OperandCoder` for it.
     package var erased: AnyWrite {
         AnyWrite(self, box == nil ? OperandSummary(keys: .one(key), byteCount: key.count + value.count + 11, hasTTL: false) : summary)
     }
@@ -158,7 +158,7 @@ package struct SetString: WriteOperation {
             coder.timeToLive(&timeToLive)
             options.timeToLive = timeToLive
         }
-        // The two lowest bits are the condition. The next one asks for the previous value, and the fourth is `keepsAnyTTL`.
+        // Bits 0 and 1 are the condition, bit 2 is `returnsPrevious`, and bit 3 is `keepsAnyTTL`.
         var (flags, expected): (UInt8, Bytes) =
             switch options.condition {
             case .always: (0, [])

@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// Whether a write depends on the existence of its keys or fields. The numbers are part of the log's format.
+/// Whether a write depends on the existence of its keys or fields. The raw values are part of the log format.
 enum ExistenceCondition: UInt8 {
     case always = 0
     case ifNoneExists = 1
@@ -85,7 +85,7 @@ extension SetStringsWithTTL: SlicedWrite {
 extension SetStringsWithTTL {
     /// `MSETEX numkeys key value … [NX | XX] [EX seconds | PX milliseconds | EXAT seconds | PXAT milliseconds | KEEPTTL]`
     ///
-    /// As in Valkey, an option may be repeated, the last TTL counts, and it is checked after the syntax.
+    /// As in Valkey, an option may be repeated, the last TTL wins, and the TTL is validated after the syntax.
     fileprivate init(_ request: CommandRequest) throws(RequestError) {
         guard let count = request.arguments.integer(1), 1...Int64(Int32.max) ~= count else {
             throw RequestError("ERR invalid numkeys value or out of range")

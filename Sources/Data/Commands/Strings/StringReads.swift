@@ -83,7 +83,7 @@ struct CompareStrings: ReadOperation {
     enum Wanted: UInt8 {
         case text = 0
         case length = 1
-        /// The length, and then for each common part its first and last position in both values, from the last part to the first.
+        /// The total length, and then each match's first and last position in both values, from the last match to the first.
         case matches = 2
     }
 
@@ -139,7 +139,7 @@ struct CompareStrings: ReadOperation {
 
     var code: OperationCode { .kind(13) }
     var isLinear: Bool { false }
-    /// Its work is the product of the two lengths, and the log's limit would count only their sum.
+    /// The work is the product of the two lengths, but the log's work limit would count only their sum.
     var hasProcedureFallback: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {

@@ -1,7 +1,7 @@
 import DecreeRESP
 package import DecreeRows
 
-/// Sets all pairs at one slot, or none.
+/// Sets all pairs atomically, at one slot.
 package struct SetStrings: WriteOperation {
     package struct Pair: Hashable, Sendable {
         package var key: Key
@@ -122,7 +122,7 @@ struct SetRange: WriteOperation {
         let offset = try $0.integer(2)
         guard offset >= 0 else { throw RequestError("ERR offset is out of range") }
         let part = try $0.value(3)
-        // Without anything to write, Redis returns the length, and does not create the key.
+        // For an empty `part`, Redis returns the length, and does not create the key.
         guard !part.isEmpty else { return .read(GetLength(key: key), .integer) }
         guard let offset = UInt32(exactly: offset), Int(offset) + part.count <= $0.parser.valueBytesMax else {
             throw RequestError(.valueTooLarge)
@@ -207,7 +207,7 @@ package struct DeleteIfEqual: WriteOperation {
         .integer(try rows.value(of: key) == expected && rows.remove(key) ? 1 : 0)
     }
 
-    /// An earlier command of the same transaction has written the key.
+    /// Applies only if an earlier command of the same transaction wrote the key.
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
     package func text(_ quoted: Quoting) -> String { "DELIFEQ \(quoted(key)) \(quoted(expected))" }
 

@@ -2,9 +2,9 @@ import DecreeHashing
 import DecreeRESP
 import DecreeRows
 
-/// A condition on a string that `SET` and `DELEX` take. `IFEQ` is not among them: it has operations of a lower feature level.
+/// A condition on a string's value, for `SET` and `DELEX`. `IFEQ` is not included: it has its own operations at a lower feature level.
 struct ValueComparison: Equatable {
-    /// The numbers are part of the log's format.
+    /// The raw values are part of the log format.
     enum Kind: UInt8 {
         case differs = 0
         case digestEquals = 1
@@ -49,7 +49,7 @@ extension ValueComparison {
     }
 }
 
-/// Returns the hash of a value, with which a client can compare it later without sending it.
+/// Returns a value's hash, with which a client can later compare the value without sending it.
 struct GetDigest: ReadOperation {
     var key: Key = []
 
@@ -145,7 +145,7 @@ struct CompareAndDelete: WriteOperation {
         return .integer(try rows.remove(key) ? 1 : 0)
     }
 
-    /// An earlier command of the same transaction has written the key.
+    /// Applies only if an earlier command of the same transaction wrote the key.
     func events(for key: Key) -> [KeyEvent] { [.string("set")] }
     func events(forRemoved key: Key) -> [KeyEvent] { [.del] }
 

@@ -1,20 +1,20 @@
 import DecreeRESP
 
-/// A part of a value, as `GETRANGE`, `BITCOUNT` and `BITPOS` name it. Both positions are included, and negative ones count from the end.
+/// A range within a value, as given to `GETRANGE`, `BITCOUNT` and `BITPOS`. Both ends are inclusive, and negative ones count from the end.
 struct ValueRange: Hashable, Sendable {
     var from: Int64 = 0
-    /// Nil for the end of the value. `BITPOS` answers differently if the client names the last position itself.
+    /// The last position; nil for the end of the value. `BITPOS` answers differently if the client gives it explicitly.
     var through: Int64?
     var isInBits: Bool = false
 
-    /// Both positions count from the end, and are in the wrong order. `positions` does not always notice, since it moves positions before the
-    /// value to its start. Redis checks this for all of these commands but `BITPOS`.
+    /// Whether both positions are negative and in the wrong order. `positions` can miss that, since it clamps positions before the value to
+    /// its start. Redis checks this for all of these commands except `BITPOS`.
     var isReversed: Bool {
         guard let through else { return false }
         return from < 0 && through < 0 && from > through
     }
 
-    /// The most bytes that the range covers, however long the value is.
+    /// The maximum number of bytes that the range covers, whatever the value's length.
     var byteCountMax: Int {
         let last: Int64 = through ?? -1
         guard (from < 0) == (last < 0) else { return .max }
@@ -44,7 +44,7 @@ extension ValueRange {
         guard isInBits || !options.hasMore || options.take("BYTE") else { throw .syntax }
     }
 
-    /// Flags as u8 (1 in bits, 2 has an end), the first position, and the last one if the range has an end.
+    /// The encoding: flags as u8 (1 in bits, 2 has an end), the first position, and the last one if the range has an end.
     mutating func operands(_ coder: inout OperandCoder) {
         var flags: UInt8 = (isInBits ? 1 : 0) | (through == nil ? 0 : 2)
         var last: Int64 = through ?? 0
