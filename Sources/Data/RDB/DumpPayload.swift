@@ -1,8 +1,8 @@
 import DecreeRESP
 package import DecreeRows
 
-/// The payload of `DUMP` and `RESTORE`: the value's type, the value as in Redis's database files, the version of that form (u16), and a checksum
-/// over all of that (u64). Both numbers are little-endian.
+/// The payload of `DUMP` and `RESTORE`: the value's type, the value in RDB format, the RDB version (u16), and a checksum over all of that
+/// (u64). Both numbers are little-endian.
 package enum DumpPayload {
     static let footerByteCount: Int = 10
 
@@ -16,7 +16,7 @@ package enum DumpPayload {
         return writer.bytes
     }
 
-    /// `bytesMax` is the size of the largest write, and also bounds what compressed strings expand to. Throws `RequestError`.
+    /// Decodes a payload. `bytesMax` is the size of the largest write, and also bounds decompressed strings. Throws `RequestError`.
     package static func value(in bytes: Bytes, bytesMax: Int) throws -> RDBValue {
         // Each byte may become an element, and an element takes much more memory than a byte.
         guard bytes.count - bytesMax <= bytesMax else {
@@ -28,7 +28,7 @@ package enum DumpPayload {
         return value
     }
 
-    /// The same, piece by piece. Returns false if bytes are left behind the value, which Redis ignores.
+    /// Decodes a payload chunk by chunk. Returns false if there are bytes after the value, which Redis ignores.
     package static func read(_ bytes: Bytes, bytesMax: Int, _ take: (RDBChunk) throws -> Void) throws -> Bool {
         var reader: RDBReader = try reader(of: bytes, bytesMax: bytesMax)
         let number: UInt8 = try reader.byte()
@@ -41,7 +41,7 @@ package enum DumpPayload {
         return reader.isAtEnd
     }
 
-    /// The sources in a payload of `FUNCTION DUMP` of Redis or Valkey. Throws `RequestError`.
+    /// Returns the library sources in a `FUNCTION DUMP` payload from Redis or Valkey. Throws `RequestError`.
     package static func librarySources(in bytes: Bytes, bytesMax: Int) throws -> [Bytes] {
         var reader: RDBReader = try reader(of: bytes, bytesMax: bytesMax)
         var sources: [Bytes] = []

@@ -1,6 +1,6 @@
 import DecreeRows
 
-/// Redis packs a small collection into one string. Integers are binary there, and stand for their digits.
+/// Decodes the formats in which Redis packs a small collection into one string. Integers are stored in binary, and returned as digits.
 enum PackedList {
     /// Decodes a listpack, the format of Redis 7 and later.
     static func listpack(_ bytes: Bytes) throws -> [Bytes] {
@@ -30,7 +30,7 @@ enum PackedList {
                 byteCount = 1 + width
             default: throw badFormat
             }
-            // The entry's length follows it again, for reading backwards. Only the longer of the disputed forms begins with 0.
+            // Skip the entry's back length, used for reading backwards. Where two widths are possible, only the longer one begins with 0.
             let isShort: Bool = try reader.byte() != 0
             _ = try reader.take(backwardLengthCount(byteCount, isShort: isShort) - 1)
         }
@@ -41,12 +41,13 @@ enum PackedList {
         }
     }
 
-    /// Each byte holds seven bits. At 16,383 and the other highest numbers of a width, older servers take one byte more than newer ones.
+    /// Returns the width of an entry's back length, at seven bits per byte. For 16,383 and the maximum of each greater width, older servers
+    /// use one more byte than newer ones.
     fileprivate static func backwardLengthCount(_ byteCount: Int, isShort: Bool) -> Int {
         byteCount < 0x80 ? 1 : (Int.bitWidth - (byteCount + (isShort ? 0 : 1)).leadingZeroBitCount + 6) / 7
     }
 
-    /// Up to Redis 2.4: fields and values, each after its length. A value also has a count of unused bytes behind it.
+    /// Decodes a zipmap, used up to Redis 2.4: length-prefixed fields and values. A value also has a count of the unused bytes after it.
     static func zipmap(_ bytes: Bytes) throws -> [Bytes] {
         var reader = RDBReader(bytes.dropFirst())
         var items: [Bytes] = []
@@ -59,7 +60,7 @@ enum PackedList {
         return items
     }
 
-    /// Up to Redis 6.
+    /// Decodes a ziplist, used up to Redis 6.
     static func ziplist(_ bytes: Bytes) throws -> [Bytes] {
         var reader = RDBReader(bytes[...])
         _ = try reader.take(10)
@@ -87,7 +88,7 @@ enum PackedList {
         }
     }
 
-    /// An intset: integers that all have the same width.
+    /// Decodes an intset: integers that all have the same width.
     static func numbers(_ bytes: Bytes) throws -> [Bytes] {
         var reader = RDBReader(bytes[...])
         let width = try reader.number(byteCount: 4)

@@ -1,4 +1,4 @@
-/// CRC-64 with the Jones polynomial, which ends Redis's files and dumps.
+/// CRC-64 with the Jones polynomial, the checksum at the end of Redis's files and dumps.
 struct RDBChecksum {
     private(set) var value: UInt64 = 0
 

@@ -8,10 +8,10 @@ package enum RDBChunk: Hashable, Sendable {
     case sortedSet([RDBValue.Member])
     case list([Bytes])
     case entries([WholeStream.Entry])
-    /// Comes after a stream's entries, and has none itself.
+    /// A stream's state and groups, without entries. It follows the `entries` chunks.
     case streamEnd(WholeStream)
 
-    /// A piece ends once it has this many elements or bytes.
+    /// A chunk ends once it has this many elements or bytes.
     package static let countMax: Int = 1000
     package static let bytesMax: Int = 256 << 10
 
@@ -27,7 +27,7 @@ package enum RDBChunk: Hashable, Sendable {
     }
 }
 
-/// Joins the pieces of one value.
+/// Assembles a value from its chunks.
 struct JoinedChunks {
     private var strings: [Bytes] = []
     private var fields: [RDBValue.Field] = []

@@ -8,20 +8,20 @@ package protocol RDBSource {
     func bytes(at offset: Int, count: Int) throws -> Bytes
 }
 
-/// Why a file can't be read, as the end of a sentence that begins with its name.
+/// Why a file can't be read. `text` continues a sentence that begins with the file's name.
 package struct RDBFileProblem: Error, Hashable {
     package let text: String
 }
 
-/// What a file says apart from keys and values.
+/// The opcodes of an RDB file's records other than keys and values.
 enum RDBOpcode: UInt8 {
-    /// In Valkey, a migration of slots. In Redis, a module's data about the next key.
+    /// Vendor-specific: a slot migration in Valkey, or a module's metadata for the next key in Redis.
     case ofVendor = 243
     case slotSizes, function, earlyFunction, moduleData, idleTime, frequency, attribute, databaseSizes
     case expiryInMilliseconds, expiryInSeconds, database, end
 }
 
-/// Reads an RDB file of Redis or Valkey from its start to its end. A copy of the reader continues by itself, which allows a look ahead.
+/// Reads a Redis or Valkey RDB file sequentially. A copy of the reader advances independently, which allows lookahead.
 package struct RDBFileReader {
     package struct Key: Hashable, Sendable {
         package let database: UInt64
@@ -40,7 +40,7 @@ package struct RDBFileReader {
         case library(Bytes)
     }
 
-    /// No value of Decree is longer than half of this. Longer strings are skipped, and not read into memory.
+    /// Longer strings are skipped instead of read into memory. Decree's longest value is at most half this size.
     private static let textBytesMax: Int = 128 << 20
 
     package let version: Int
@@ -48,7 +48,7 @@ package struct RDBFileReader {
     private let source: any RDBSource
     private var reader: RDBReader
     private var database: UInt64 = 0
-    /// The database that is selected where a replication stream continues. A replica passes its primary's stream on, and adds no `SELECT`.
+    /// The database selected where the replication stream resumes. A replica forwards its primary's stream, and adds no `SELECT`.
     package private(set) var streamDatabase: Int64 = 0
 
     /// How many bytes have been read.
@@ -67,12 +67,12 @@ package struct RDBFileReader {
         self.version = version
     }
 
-    /// Nil at the end of the file. A version that is newer than the known ones is read as long as it has nothing new.
+    /// Returns the next item, or nil at the end of the file. An unknown newer version is accepted as long as it uses nothing new.
     package mutating func next() throws -> Item? {
         do { return try nextItem() } catch { throw problem(error) }
     }
 
-    /// Returns why Decree can't have the value. Its pieces are incomplete then.
+    /// Passes the value's chunks to `take`. Returns nil, or the reason why Decree can't store the value; the chunks are then incomplete.
     package mutating func readValue(of key: Key, _ take: (RDBChunk) throws -> Void) throws -> String? {
         do {
             let foreign: String? = try withoutActuallyEscaping(take) { try RDBValueReader(type: key.type, take: $0).read(from: &reader) }
@@ -81,7 +81,7 @@ package struct RDBFileReader {
         } catch { throw problem(error) }
     }
 
-    /// Checks the checksum that follows the last record, so `next` has returned nil before. It reads the whole file again.
+    /// Verifies the checksum after the last record, which rereads the whole file. `next` must have returned nil.
     package mutating func verifyChecksum() throws {
         guard version >= 5 else { return }
         let end: Int = offset

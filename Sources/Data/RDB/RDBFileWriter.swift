@@ -1,6 +1,6 @@
 package import DecreeRows
 
-/// The servers that can load a file. They agree on everything but TTLs of hash fields, and one length in listpacks.
+/// The servers that must be able to load a file. They differ only in hash field TTLs, and in the width of some listpack back lengths.
 package enum RDBDialect: String, CaseIterable, Sendable {
     /// Redis 7.0 and later, and every Valkey.
     case common
@@ -13,13 +13,13 @@ package enum RDBDialect: String, CaseIterable, Sendable {
     case valkey
 }
 
-/// Writes an RDB file piece by piece. `takeBytes` returns what has been written since its last call.
+/// Writes an RDB file chunk by chunk. `takeBytes` returns the output since its last call.
 package struct RDBFileWriter {
     private let dialect: RDBDialect
     private var writer = RDBWriter()
     private var checksum = RDBChecksum()
     private var database: UInt64?
-    /// Of the value that is being written.
+    /// The type of the value being written.
     private var type: RDBType = .string
     private var firstExpiry: Int64?
     private var entryCount: Int = 0
@@ -32,7 +32,7 @@ package struct RDBFileWriter {
             raw: Bytes((dialect == .valkey ? "VALKEY080" : dialect == .redis || dialect == .redis74 ? "REDIS0012" : "REDIS0010").utf8))
     }
 
-    /// For payloads of `DUMP`. The file gets the version of the server that has made `dump`.
+    /// Starts a file for `DUMP` payloads. The file gets the RDB version of the server that produced `dump`.
     package init(forDumpsLike dump: Bytes) {
         let version: UInt8 = dump.suffix(DumpPayload.footerByteCount).first ?? 0
         let digits = String(10_000 + Int(max(version, 5)))
@@ -54,8 +54,8 @@ package struct RDBFileWriter {
         writer.write(text: source)
     }
 
-    /// The pieces have to follow. `count` is that of the elements, and for a stream that of its pieces with entries. `firstExpiry` is the
-    /// earliest one of a hash's fields, which the common dialect can't hold.
+    /// Starts a key, whose chunks must follow. `count` is the number of elements, or for a stream the number of `entries` chunks.
+    /// `firstExpiry` is a hash's earliest field expiry, which the `common` dialect can't represent.
     package mutating func begin(_ key: Key, _ kind: KeyKind, count: UInt64, expiresAt: UInt64?, firstExpiry: Int64?) {
         beginKey(in: UInt64(Database(of: key).number), expiresAt: expiresAt)
         type = RDBType(kind, hasTimes: firstExpiry != nil)
@@ -69,7 +69,7 @@ package struct RDBFileWriter {
         if kind != .string { writer.write(length: count) }
     }
 
-    /// Writes a whole key from its payload of `DUMP`.
+    /// Writes a whole key from its `DUMP` payload.
     package mutating func write(dump: Bytes, named name: Bytes, in database: UInt64, expiresAt: UInt64?) {
         beginKey(in: database, expiresAt: expiresAt)
         writer.write(raw: Bytes(dump.prefix(1)))
@@ -88,7 +88,7 @@ package struct RDBFileWriter {
         }
     }
 
-    /// Redis refuses a file with a later time for a field.
+    /// Clamps a field's expiry time, since Redis refuses a file with a later one.
     private func limited(_ time: Int64) -> Int64 { min(time, 1 << 46 - 1) }
 
     package mutating func write(_ chunk: RDBChunk) {
@@ -114,12 +114,12 @@ package struct RDBFileWriter {
         }
     }
 
-    /// False once a value has been written that the dialect's servers would not all load.
+    /// False once a value was written that some of the dialect's servers can't load.
     package var fitsDialect: Bool {
         dialect == .common ? !writer.hasDisputedLength && firstExpiry == nil : dialect != .redis70 || firstExpiry == nil
     }
 
-    /// Returns the last bytes.
+    /// Ends the file, and returns the remaining bytes.
     package mutating func finish() -> Bytes {
         writer.write(RDBOpcode.end.rawValue)
         let bytes: Bytes = takeBytes()

@@ -6,7 +6,7 @@ let badFormat = RequestError("ERR Bad data format")
 
 func require(_ condition: Bool) throws { if !condition { throw badFormat } }
 
-/// Reads the numbers and strings of which Redis makes its database files. It throws `RequestError`, and what its source throws.
+/// Reads the numbers and strings of the RDB format. It throws `RequestError`, and any error of its source.
 struct RDBReader {
     private var rest: ArraySlice<UInt8>
     /// How many more bytes compressed strings may expand to.
@@ -15,16 +15,16 @@ struct RDBReader {
     /// Where `rest` ends in the source.
     private var end: Int = 0
     private var textBytesMax: Int = .max
-    /// The length of a string that was too long. It has been returned as an empty one.
+    /// The length of a string that was skipped as too long. An empty string was returned instead.
     var skippedByteCount: UInt64?
     /// The sum of the lengths of all strings so far.
     private(set) var textByteCount: Int = 0
-    /// Something has needed more bytes than there are.
+    /// Whether a read went past the end of the input.
     private(set) var hasRunOut: Bool = false
 
     private enum Length {
         case bytes(UInt64)
-        /// An integer of this many bytes, which stands for its digits.
+        /// An integer of this many bytes, which represents the string of its digits.
         case number(Int)
         case compressed
     }
@@ -44,7 +44,7 @@ struct RDBReader {
     var isAtEnd: Bool { rest.isEmpty }
     var offset: Int { end - rest.count }
 
-    /// Continues `skipped` bytes further on, with at least `count` bytes in memory.
+    /// Skips `skipped` bytes, and then buffers at least `count` bytes.
     private mutating func refill(_ count: UInt64, skipping skipped: UInt64 = 0) throws {
         let left: UInt64 = source.map { UInt64($0.byteCount - offset) } ?? 0
         hasRunOut = skipped > left || count > left - skipped
@@ -129,7 +129,7 @@ struct RDBReader {
         }
     }
 
-    /// LZF: a byte below 32 says how many bytes follow, less 1. Any other says how many to repeat, and from how far back.
+    /// Decompresses LZF. A control byte below 32 is a literal's length minus 1. Any other begins a back reference: a length and a distance.
     private static func expanded(_ bytes: ArraySlice<UInt8>, to fullCount: Int) throws -> Bytes {
         var reader = RDBReader(bytes)
         var result: Bytes = []
@@ -143,7 +143,7 @@ struct RDBReader {
                 if count == 9 { count += Int(try reader.byte()) }
                 let distance = Int(control & 0x1F) << 8 + Int(try reader.byte()) + 1
                 try require(distance <= result.count && result.count + count <= fullCount)
-                // The source may overlap the bytes that it appends.
+                // Copy byte by byte, since the source may overlap the appended bytes.
                 for _ in 0..<count { result.append(result[result.count - distance]) }
             }
         }
@@ -151,7 +151,7 @@ struct RDBReader {
         return result
     }
 
-    /// Each element takes at least one byte, so that a wrong count fails soon.
+    /// Reads a counted list. Each element consumes at least one byte, so a wrong count fails early.
     mutating func list<Element>(_ element: (inout RDBReader) throws -> Element) throws -> [Element] {
         var elements: [Element] = []
         for _ in 0..<(try length()) { elements.append(try element(&self)) }
@@ -161,7 +161,7 @@ struct RDBReader {
     mutating func listpack() throws -> [Bytes] { try packed(PackedList.listpack) }
     mutating func ziplist() throws -> [Bytes] { try packed(PackedList.ziplist) }
 
-    /// Empty if the string is skipped.
+    /// Reads and decodes a packed string. Returns no items if the string was skipped.
     mutating func packed(_ decode: (Bytes) throws -> [Bytes]) throws -> [Bytes] {
         let bytes: Bytes = try text()
         return bytes.isEmpty && skippedByteCount != nil ? [] : try decode(bytes)

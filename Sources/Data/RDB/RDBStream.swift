@@ -1,6 +1,7 @@
 import DecreeRows
 
-/// Redis packs about a hundred entries of a stream into one listpack. It begins with field names, and an entry that has these leaves them out.
+/// The flags of a stream entry in a listpack. Redis packs about a hundred entries into one listpack. It begins with a list of field names,
+/// which entries with the same names omit.
 private enum EntryFlags {
     static let isRemoved: Int64 = 1
     static let hasSameNames: Int64 = 2
@@ -87,7 +88,7 @@ extension RDBReader {
             _ = try id()
             (removed, addedCount) = (try id(), try length())
         }
-        // The oldest form does not say how many entries a group has read. At both ends of the stream that is known nevertheless.
+        // The oldest format does not store a group's read count, but it can be derived at either end of the stream.
         func readCount(upTo id: StreamID) -> UInt64 {
             guard let firstID, id < last else { return addedCount }
             return id < firstID ? 0 : id == firstID ? 1 : .max
@@ -97,7 +98,7 @@ extension RDBReader {
         try take(.streamEnd(WholeStream(last: last, removed: removed, addedCount: addedCount, groups: groups)))
     }
 
-    /// What `XADD … IDMP` of Redis 8.6 remembers: two settings, each producer's recent messages, and two counts.
+    /// Skips the state of Redis 8.6's `XADD … IDMP`: two settings, each producer's recent messages, and two counts.
     private mutating func skipProducers() throws {
         _ = try (length(), length())
         for _ in 0..<(try length()) {
@@ -162,10 +163,10 @@ extension RDBReader {
             let activeAt = type.rawValue >= RDBType.newStream.rawValue ? try reader.bits() : seenAt
             let own = try reader.deliveries(from: &pending)
             return WholeStream.Consumer(
-                // Redis has -1 for a consumer that has never got an entry.
+                // Redis stores -1 for a consumer that never received an entry.
                 name: name, seenAt: seenAt, activeAt: activeAt == .max ? 0 : activeAt, pendingCount: UInt64(own.count), pending: own)
         }
-        // `XNACK` of Redis 8.8 leaves entries pending without a consumer. Here they belong to one without a name, so that they can be claimed.
+        // Redis 8.8's `XNACK` leaves entries pending without a consumer. Assign them to an unnamed one, so that they can be claimed.
         let released: [WholeStream.Delivery] = type == .streamWithReleasedEntries ? try deliveries(from: &pending) : []
         if !released.isEmpty {
             let all: [WholeStream.Delivery] = released + consumers.filter(\.name.isEmpty).flatMap(\.pending)

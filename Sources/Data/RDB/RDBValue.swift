@@ -5,7 +5,7 @@ package enum RDBValue: Hashable, Sendable {
     package struct Field: Hashable, Sendable {
         package let name: Bytes
         package let value: Bytes
-        /// In milliseconds since 1970. A field without a TTL has nil, or 0 in a form that has a time for each field.
+        /// In milliseconds since 1970. Without a TTL it is nil, or 0 in a format that stores a time for every field.
         package let expiresAt: Int64?
 
         package init(name: Bytes, value: Bytes, expiresAt: Int64? = nil) {
@@ -57,7 +57,7 @@ package enum RDBValue: Hashable, Sendable {
     }
 }
 
-/// How Redis has written a value. Each data type has several forms: small collections are packed into one string, and newer versions store more.
+/// A value's RDB encoding. Each data type has several: small collections are packed into one string, and newer versions store more.
 enum RDBType: UInt8 {
     case string = 0
     case list = 1
@@ -81,9 +81,9 @@ enum RDBType: UInt8 {
     case packedSet = 20
     /// With the time at which each consumer last got an entry.
     case newStream = 21
-    /// With the times at which fields expire, in Valkey 9. Release candidates of Redis 7.4 used this number for another form.
+    /// A hash with field expiry times, in Valkey 9. Release candidates of Redis 7.4 used this number for another format.
     case valkeyHashWithTimes = 22
-    /// The same in Redis.
+    /// A hash with field expiry times, in Redis.
     case hashWithTimes = 24
     case packedHashWithTimes = 25
     case streamWithProducers = 26
@@ -92,7 +92,7 @@ enum RDBType: UInt8 {
 
     var isStream: Bool { [.oldStream, .stream, .newStream, .streamWithProducers, .streamWithReleasedEntries].contains(self) }
 
-    /// The form in which a value is written here: the one that the oldest versions read.
+    /// The encoding that Decree writes: the one that the oldest versions can read.
     init(_ kind: KeyKind, hasTimes: Bool) {
         self =
             switch kind {
@@ -105,7 +105,7 @@ enum RDBType: UInt8 {
             }
     }
 
-    /// Redis refuses versions that are newer than its own. These came with Redis 2.6, 4.0, 7.0 and 7.4.
+    /// The RDB version to declare, since Redis refuses versions newer than its own. These came with Redis 2.6, 4.0, 7.0 and 7.4.
     var version: UInt16 {
         switch self {
         case .sortedSet: 8

@@ -1,11 +1,11 @@
 import DecreeRows
 
-/// Reads the value of one key, piece by piece.
+/// Reads the value of one key, chunk by chunk.
 struct RDBValueReader {
     let type: RDBType
     let take: (RDBChunk) throws -> Void
 
-    /// Returns what the value is, if it is of no type that Decree has. Such a value is skipped.
+    /// Reads the value, and returns nil. If Decree does not support its type, this skips the value and returns a description of it.
     func read(from reader: inout RDBReader) throws -> String? {
         switch type {
         case .string: try take(.string(try reader.text()))
@@ -49,7 +49,7 @@ struct RDBValueReader {
         return nil
     }
 
-    /// Reads a count, and calls `next` that often. Each call takes at least one byte, so that a wrong count fails soon.
+    /// Reads a count, and calls `next` that many times. Each call consumes at least one byte, so a wrong count fails early.
     private func gather<Item>(
         _ reader: inout RDBReader, _ chunk: ([Item]) -> RDBChunk, next: (inout RDBReader, inout [Item]) throws -> Void
     ) throws {
@@ -94,7 +94,7 @@ struct RDBValueReader {
         return byteCount == 254 ? .infinity : byteCount == 255 ? -.infinity : score(try reader.take(byteCount))
     }
 
-    /// A field begins with its distance from the first expiry time, plus 1. It has 0 there if it has no TTL.
+    /// Reads a hash field. It begins with its expiry's offset from `firstExpiry` plus 1, or with 0 if it has no TTL.
     private static func field(_ reader: inout RDBReader, after firstExpiry: Int64) throws -> RDBValue.Field {
         guard firstExpiry >= 0, let distance = Int64(exactly: try reader.length()), distance - 1 <= .max - firstExpiry else {
             throw badFormat
@@ -102,7 +102,7 @@ struct RDBValueReader {
         return try RDBValue.Field(name: reader.text(), value: reader.text(), expiresAt: distance == 0 ? 0 : firstExpiry + (distance - 1))
     }
 
-    /// A count and an optional index of the next insertion. Each element has an index and a tag, of which 1 and 2 stand for numbers.
+    /// Skips an array: a count, an optional next insertion index, and the elements. Each has an index and a tag; tags 1 and 2 are numbers.
     private static func skipArray(_ reader: inout RDBReader) throws {
         let count: UInt64 = try reader.length()
         if try reader.length() != 0 { _ = try reader.length() }
@@ -114,7 +114,7 @@ struct RDBValueReader {
 }
 
 extension RDBReader {
-    /// Returns the name of the module's type. It has nine characters of six bits, before ten bits of its version.
+    /// Skips a module's value, and returns its type's name. The type's ID holds nine 6-bit characters, followed by a 10-bit version.
     mutating func skipModuleValue() throws -> String {
         let letters = Bytes("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)
         let number: UInt64 = try length()

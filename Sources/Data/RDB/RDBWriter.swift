@@ -1,9 +1,9 @@
 import DecreeRows
 
-/// Writes values as Redis has them in its database files.
+/// Writes values in the RDB format.
 struct RDBWriter {
     private(set) var bytes: Bytes = []
-    /// Chooses between the two forms of `PackedList.backwardLengthCount`, and says whether that has made a difference.
+    /// Selects the variant of `PackedList.backwardLengthCount`. `hasDisputedLength` records whether that choice affected the output.
     var hasShortBackwardLengths: Bool = false
     var hasDisputedLength: Bool = false
 
@@ -58,7 +58,7 @@ struct RDBWriter {
         write(member.score.operand)
     }
 
-    /// `firstExpiry` is nil for a form without times.
+    /// Writes a hash field. `firstExpiry` is nil for a format without expiry times.
     mutating func write(_ field: RDBValue.Field, after firstExpiry: Int64?) {
         let time: Int64 = field.expiresAt ?? 0
         if let firstExpiry { write(length: time > 0 ? UInt64(clamping: time - firstExpiry) + 1 : 0) }

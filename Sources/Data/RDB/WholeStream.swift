@@ -31,7 +31,7 @@ package struct WholeStream: Hashable, Sendable {
         package let seenAt: UInt64
         /// When it last got an entry; 0 if never.
         package let activeAt: UInt64
-        /// `pending` may list only the first ones.
+        /// The total number of pending entries. `pending` may list only the first ones.
         package let pendingCount: UInt64
         package let pending: [Delivery]
 
@@ -47,7 +47,7 @@ package struct WholeStream: Hashable, Sendable {
     package struct Group: Hashable, Sendable {
         package let name: Bytes
         package let last: StreamID
-        /// Nil if it is unknown.
+        /// How many entries the group has read; nil if that is unknown.
         package let readCount: UInt64?
         /// How many entries the group has not read yet; nil if that is unknown.
         package let lag: UInt64?

@@ -1,11 +1,11 @@
-/// A request's arguments, as they lie in the receive buffer or on Lua's stack. There is at least one, and the first is the command's name. They
-/// are valid only while the request is handled: copy what you keep.
+/// A view of a request's arguments in the receive buffer or on Lua's stack. There is at least one, and the first is the command's name.
+/// They are valid only while the request is handled: copy what you keep.
 @usableFromInline package struct Arguments {
     @usableFromInline let all: UnsafeBufferPointer<UnsafeRawBufferPointer>
 
     @inlinable init(_ all: UnsafeBufferPointer<UnsafeRawBufferPointer>) { self.all = all }
 
-    /// The bytes that `argument` returns have to stay where they are while `body` runs.
+    /// Calls `body` with a temporary `Arguments`. The bytes that `argument` returns must stay valid while `body` runs.
     @inlinable @inline(__always) package static func lend<Result, Failure>(
         count: Int, _ argument: (Int) -> UnsafeRawBufferPointer, to body: (Arguments) throws(Failure) -> Result
     ) throws(Failure) -> Result {
@@ -27,7 +27,7 @@
 
     package func copy(_ index: Int) -> [UInt8] { [UInt8](self[index]) }
 
-    /// The beginning of an argument, for an error.
+    /// Returns the beginning of an argument, for an error message.
     package func prefix(_ index: Int, _ length: Int = 128) -> String { String(decoding: self[index].prefix(length), as: UTF8.self) }
 
     package func text(_ index: Int) -> String { String(decoding: self[index], as: UTF8.self) }
@@ -56,11 +56,11 @@ extension UInt8 {
     @inlinable package var uppercased: UInt8 { UInt8(ascii: "a") <= self && self <= UInt8(ascii: "z") ? self - 32 : self }
 }
 
-/// The reason why a request is refused before anything is done for it.
+/// The reason why a request is rejected before it has any effect.
 package struct RequestError: Error, Hashable {
     /// The error's code and its text.
     package let text: String
-    /// The request is well formed, and meets a limit that Redis does not have.
+    /// Whether the request is well formed, but exceeds a limit that Redis does not have.
     package private(set) var isLimit: Bool = false
 
     package init(_ text: String) { self.text = text }
@@ -70,7 +70,7 @@ package struct RequestError: Error, Hashable {
         isLimit = true
     }
 
-    /// For closures, whose thrown type is not inferred.
+    /// Converts an error thrown by a closure, whose thrown type is not inferred.
     package init(thrown error: any Error) { self = error as? RequestError ?? RequestError("ERR \(error)") }
 
     package static let syntax = RequestError("ERR syntax error")

@@ -1,5 +1,4 @@
-/// Parses a number as Redis does. It accepts only the bytes that Redis itself would write for the number: no spaces, no plus sign, no
-/// leading zero, no `-0`.
+/// Parses a number as Redis does. It accepts only the canonical form: no spaces, no plus sign, no leading zero, no `-0`.
 extension Int64 {
     @inlinable package init?(digits: UnsafeRawBufferPointer) {
         let isNegative = digits.first == UInt8(ascii: "-")

@@ -4,7 +4,7 @@ package enum Reply: Hashable, Sendable {
     /// Begins with the error's code, as in `ERR syntax error`.
     case error(String)
     case integer(Int64)
-    /// A number's digits. RESP2 has a string instead.
+    /// A floating-point number as text. RESP2 has a string instead.
     case decimal(String)
     case bulk([UInt8])
     case text(String)
@@ -14,23 +14,23 @@ package enum Reply: Hashable, Sendable {
     /// In RESP2 an absent array is not the same as an absent string.
     case nullArray
     case array([Reply])
-    /// An array of strings and nulls. A long answer is written from its own list, without a `Reply` for each string.
+    /// An array of strings and nulls. A long answer is written directly from the list, without a `Reply` for each string.
     case strings(StringList)
     /// Keys and values, alternating. RESP2 has an array instead.
     case map([Reply])
-    /// The same for strings.
+    /// A `map` whose keys and values are all strings.
     case stringMap(StringList)
     /// RESP2 has an array instead.
     case set([Reply])
     /// Two items for each pair. RESP3 has an array of pairs, and RESP2 a flat array.
     case pairs([Reply])
-    /// The same for members and their scores, which RESP3 marks as numbers.
+    /// Like `pairs`, for members and their scores. RESP3 marks the scores as numbers.
     case scoredMembers(StringList)
     /// Keys and values, alternating. RESP3 has a map, and RESP2 an array of pairs.
     case keyed([Reply])
-    /// A message that answers no request, and the replies to `SUBSCRIBE` and its relatives. RESP2 has an array instead.
+    /// An unsolicited message, or a reply to `SUBSCRIBE` and related commands. RESP2 has an array instead.
     case push([Reply])
-    /// In RESP already, in the client's version.
+    /// A reply already encoded in the client's RESP version.
     case written([UInt8])
 
     package static var ok: Reply { .simple("OK") }

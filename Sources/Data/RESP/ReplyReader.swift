@@ -1,6 +1,6 @@
-/// The bytes are not a reply.
+/// Thrown for bytes that are not a valid reply.
 package struct MalformedReply: Error, Hashable {
-    /// The beginning of the line at fault.
+    /// The beginning of the malformed line.
     package let start: String
 
     package init(_ bytes: some Sequence<UInt8>) {
@@ -8,7 +8,7 @@ package struct MalformedReply: Error, Hashable {
     }
 }
 
-/// The line with which a reply begins. It is read in place and allocates nothing, so a load generator can afford it.
+/// The first line of a reply. It is parsed in place without allocating, which is cheap enough for a load generator.
 package enum ReplyLine {
     case simple(UnsafeRawBufferPointer)
     case error(UnsafeRawBufferPointer)
@@ -47,7 +47,7 @@ package struct ReplyReader {
 
     package init(bulkBytesMax: Int = 16 << 20) { self.bulkBytesMax = bulkBytesMax }
 
-    /// How many bytes have come and belong to no complete reply yet.
+    /// The number of received bytes that are not yet part of a complete reply.
     package var waitingBytes: Int { bytes.count - position }
 
     package mutating func append(_ more: UnsafeRawBufferPointer) {

@@ -1,15 +1,15 @@
-/// The bytes are not RESP. The client is told so and closed, since nothing shows where its next request begins.
+/// Thrown for bytes that are not valid RESP. The client gets the error and is disconnected, since the start of its next request is unknown.
 package struct ProtocolError: Error, Hashable {
     package let text: String
 }
 
-/// The position of an argument, relative to the first byte of the buffer behind its `Arguments`.
+/// The position of an argument, relative to the start of the buffer that backs its `Arguments`.
 struct ArgumentSpan: Sendable {
     let start: UInt32
     let count: UInt32
 }
 
-/// Finds the arguments of one request in place. It remembers how far it has read, so that a request that arrives in many pieces is scanned
+/// Finds the arguments of one request in place. It remembers how far it has read, so that a request that arrives in many chunks is scanned
 /// only once.
 ///
 ///     request = "*" count CRLF { "$" length CRLF bytes CRLF }   an array of bulk strings, or
@@ -23,7 +23,7 @@ struct ArgumentSpan: Sendable {
         case request
     }
 
-    /// A request beyond one of these is a protocol error.
+    /// A request that exceeds one of these limits is a protocol error.
     package struct Limits: Hashable, Sendable {
         package var requestBytesMax: Int = 65 << 20
         package var argumentsMax: Int = 1 << 20
@@ -41,12 +41,12 @@ struct ArgumentSpan: Sendable {
     }
 
     private let limits: Limits
-    /// The client has not authenticated itself yet, and gets no room for more than it needs for that.
+    /// Whether the client is not authenticated yet. Its requests may then be only as large as authentication needs.
     package var isRestricted = false
     private var stage = Stage.start
     /// The number of bulk strings that are still to come.
     private var missing = 0
-    /// The number of bytes of an inline command that have been searched for a line feed in vain.
+    /// How many bytes of an inline command were already searched for a line feed.
     private var searched = 0
     /// An inline command's arguments without their quotes. `spans` then refers to these bytes.
     private var inlineBytes: [UInt8]?
@@ -104,7 +104,7 @@ struct ArgumentSpan: Sendable {
         }
     }
 
-    /// Passes on the arguments of a complete request. `bytes` must be those that were given to `scan`.
+    /// Calls `body` with the arguments of a complete request. `bytes` must be the bytes that were given to `scan`.
     @inlinable package func withArguments<Result>(in bytes: UnsafeRawBufferPointer, _ body: (Arguments) -> Result) -> Result {
         var result: Result?
         visitArguments(in: bytes) { result = body($0) }
@@ -112,7 +112,7 @@ struct ArgumentSpan: Sendable {
         return result
     }
 
-    /// A generic result would cost each request a look-up of its type.
+    /// The non-generic core of `withArguments`. A generic result would cost a type lookup per request.
     @usableFromInline func visitArguments(in bytes: UnsafeRawBufferPointer, _ body: (Arguments) -> Void) {
         if let inlineBytes { return inlineBytes.withUnsafeBytes { lendArguments(in: $0, to: body) } }
         return lendArguments(in: bytes, to: body)
@@ -155,7 +155,7 @@ struct ArgumentSpan: Sendable {
 
     private mutating func anyNumber(in bytes: UnsafeRawBufferPointer, of noun: String, tooLong: String) throws(ProtocolError) -> Int? {
         let digits = position + 1
-        // The longest valid number has 20 characters, so a longer one without an end is an error.
+        // The longest valid number has 20 characters, so a much longer one without a CR is an error.
         let searchEnd = min(bytes.count, digits + 32)
         var end = digits
         while end < searchEnd, bytes[end] != UInt8(ascii: "\r") { end += 1 }

@@ -1,5 +1,5 @@
-/// The strings and nulls of an answer. A `Builder` packs short strings into one buffer: an array for each of them would cost more to
-/// allocate and to free than to read from the table.
+/// The strings and nulls of an answer. A `Builder` packs short strings into one buffer, since allocating and freeing an array for each
+/// would cost more than reading them from the table.
 package struct StringList: RandomAccessCollection, Sendable {
     private enum Storage {
         case separate([[UInt8]?])
@@ -64,18 +64,18 @@ package struct StringList: RandomAccessCollection, Sendable {
         return firsts.list
     }
 
-    /// Collects strings. It packs them until it meets a null or a long one, which it would rather share than copy.
+    /// Collects strings. It packs them until the first null or long string, which is cheaper to share than to copy.
     package struct Builder {
         private static let packedStringBytesMax: Int = 1024
         private static let expectedStringBytes: Int = 32
-        /// The first so many strings show how much capacity all will need.
+        /// The capacity for all strings is estimated from this many first ones.
         private static let sampleCount: Int = 256
         private static let reservedBytesMax: Int = 64 << 20
 
         private let expectedCount: Int
         private var bytes: [UInt8] = []
         private var ends: [Int] = []
-        /// The strings behind the packed ones.
+        /// The strings that follow the packed ones.
         private var separate: [[UInt8]?] = []
 
         package init(expecting count: Int = 0) {
@@ -104,7 +104,7 @@ package struct StringList: RandomAccessCollection, Sendable {
             string.withUnsafeBytes { append(copying: $0) }
         }
 
-        /// Buffers that grow by doubling would cost twice the page faults, which are a large part of a long answer's time.
+        /// Reserves the estimated capacity. Doubling would cost twice the page faults, which are a large part of a long answer's time.
         private mutating func reserveForExpectedCount() {
             ends.reserveCapacity(expectedCount)
             bytes.reserveCapacity(Swift.min(bytes.count * expectedCount / Self.sampleCount / 4 * 5, Self.reservedBytesMax))

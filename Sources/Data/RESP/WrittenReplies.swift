@@ -1,6 +1,6 @@
-/// Takes apart a reply that has been written already, in either version of RESP.
+/// Splits a reply that is already encoded, in either version of RESP.
 package enum WrittenReplies {
-    /// Nil unless the bytes are one whole array.
+    /// Returns an array's encoded items, or nil unless the bytes are one complete array.
     package static func items(of bytes: [UInt8]) -> [[UInt8]]? {
         var rest: ArraySlice<UInt8> = bytes[...]
         guard let (type, count) = takeLine(&rest), type == "*", count >= 0 else { return nil }
@@ -20,7 +20,7 @@ package enum WrittenReplies {
         return items
     }
 
-    /// The count is -1 for a line that has none.
+    /// Consumes a line, and returns its type and count. The count is -1 for a line that has none.
     private static func takeLine(_ rest: inout ArraySlice<UInt8>) -> (type: Character, count: Int)? {
         guard let first = rest.first, let end = rest.firstIndex(of: UInt8(ascii: "\n")) else { return nil }
         defer { rest = rest[(end + 1)...] }

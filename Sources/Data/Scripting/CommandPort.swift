@@ -3,15 +3,15 @@ package import DecreeRESP
 package import DecreeRows
 package import DecreeShardState
 
-/// What scripts need of the gateway's command table and of its ACLs.
+/// The interface through which scripts use the gateway's command table and ACLs.
 package protocol CommandPort: AnyObject, Sendable {
     /// The command with this name, regardless of subcommands.
     func description(of name: UnsafeRawBufferPointer) -> CommandDescription?
-    /// The command or subcommand that a request names; nil if there is none. Throws if the arguments can't be the command's.
+    /// Returns the flags and role of the request's command or subcommand, or nil if it is unknown. Throws for invalid arguments.
     func command(of arguments: Arguments) throws(RequestError) -> (flags: [CommandDescription.Flag], role: ScriptRole?)?
-    /// Nil if the user may send the request. With `logs`, a denial enters the ACL log.
+    /// Returns the ACL error, or nil if the user may send the request. With `logs`, a denial is added to the ACL log.
     func denial(of arguments: Arguments, in database: Database, user: String, logs: Bool) -> RequestError?
-    /// For a command whose role is `node`.
+    /// Answers a command whose role is `node`.
     func reply(to arguments: Arguments) -> Reply
     /// How `MONITOR` shows a script's command, without the time.
     func monitorLine(of arguments: Arguments, in database: Database) -> String

@@ -3,7 +3,7 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Carries out a command, or a transaction without scripts, on the rows of several shards.
+/// Runs a command, or a transaction without scripts, on the rows of several shards.
 struct CrossShardRun {
     private let source: FetchedRows
     private let interpreter: Interpreter
@@ -33,8 +33,8 @@ struct CrossShardRun {
             ?? CrossShardResult(outcome: outcome, writes: rows.effects(of: writes, over: found))
     }
 
-    /// Pops of one element may be those of several clients (`PerKeyWriteQueues`). So each stays a write of its own, of the key from which it
-    /// has taken, with its own event and position. Nil if the transaction has any other command.
+    /// Returns the result for a transaction that has only single-element pops, or nil for any other. Such pops may come from several
+    /// clients (`PerKeyWriteQueues`), so each stays a separate write on the key that it popped from, with its own event and position.
     private func pops(of whole: Transaction, _ outcomes: [Outcome], _ outcome: Outcome) -> CrossShardResult? {
         var writes: [AnyWrite] = []
         var positions: [UInt32] = []
@@ -65,7 +65,7 @@ struct CrossShardRun {
 }
 
 extension StagedRows {
-    /// What the shards have to write, so that they have these rows. `writes` have made them.
+    /// Returns the writes that the shards must apply to get these staged rows. `writes` are the operations that produced the rows.
     func effects(of writes: [any WriteOperation], over found: FoundRows) throws -> [AnyWrite] {
         var lastWrites: [Key: any WriteOperation] = [:]
         for write in writes { for use in write.keyUses where use.access.contains(.write) { lastWrites[use.key] = write } }

@@ -4,7 +4,7 @@ import DequeModule
 import NIOCore
 import Synchronization
 
-/// The threads on which one event loop's commands across shards run. Each waits for other nodes most of the time.
+/// The thread pool for one event loop's cross-shard commands. Each thread spends most of its time waiting for other nodes.
 final class CrossShardThreads: CrossShardPort {
     private static let countMax: Int = 32
 

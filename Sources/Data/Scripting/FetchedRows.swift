@@ -4,17 +4,17 @@ import DecreeRows
 import DecreeShardState
 import NIOCore
 
-/// The rows of a run across shards. Its thread waits while the event loop fetches them (`ProcedureRows`).
+/// The rows of a cross-shard run. The run's thread blocks while the event loop fetches them (`ProcedureRows`).
 final class FetchedRows {
     let featureLevel: UInt16
     private let thread: any ScriptThread
     private let rows: NIOLoopBound<any ProcedureRows>
-    /// The rows that trips have brought.
+    /// The rows fetched so far.
     private var known: [Key: FetchedRow] = [:]
-    /// The collections of which all elements are here.
+    /// The elements of fully prefetched collections, by collection ID.
     private var whole: [UInt64: [Element]] = [:]
     private(set) var waitedTime: TimeAmount = .zero
-    /// Whether a key has been taken for absent without a read. The run is then thrown away.
+    /// Whether a key was assumed to be absent without being read. The run's result is then discarded.
     private(set) var hasGuessed: Bool = false
 
     init(_ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, thread: any ScriptThread) {
@@ -26,7 +26,7 @@ final class FetchedRows {
     /// Returns a row that has been fetched.
     func row(of key: Key) -> FoundRow? { known[key]?.row }
 
-    /// Fetches the keys that are not known yet, in one trip.
+    /// Fetches the keys that are not known yet, in one round trip.
     func fetch(_ keys: [Key]) throws {
         let missing: [Key] = keys.filter { known[$0] == nil }
         guard !missing.isEmpty else { return }
@@ -38,7 +38,8 @@ final class FetchedRows {
         }
     }
 
-    /// The shards' clocks may differ, and a TTL has to last by the clock of its key's shard. This also reads the command's keys together.
+    /// Fetches the command's keys in one batch, and returns the time at its first key's shard. The shards' clocks may differ, and a TTL
+    /// must run by the clock of its key's shard.
     func time(for command: Command) throws -> UInt64? {
         let keys: [Key] = command.usedKeys
         try fetch(keys)

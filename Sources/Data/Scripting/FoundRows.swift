@@ -3,19 +3,19 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// The rows that a procedure has read, each from the shard when it is first needed.
+/// The rows that a procedure has read. Each is read from the shard on first use.
 final class FoundRows: ReadableRows {
     let time: UInt64
     private let source: RowSource
-    /// What must still hold when the log has the procedure's effects.
+    /// The read set, which must be unchanged when the procedure's effects are applied from the log.
     private(set) var all: [ProcedureResult.KeyAndRow] = []
     private var index = KeyListIndex()
-    /// Those that a flush has emptied. Nil stands for all.
+    /// The databases that a flush has emptied. A nil element means all databases.
     private var hidden: Set<Database?> = []
-    /// Set during a trial: the keys that it has missed.
+    /// The keys that a trial run looked up but that were not loaded. Nil outside a trial run.
     private var missed: [Key]?
 
-    /// One read should not keep a shard's table busy for long.
+    /// Limits a batch, so that one read does not keep a shard's table busy for long.
     private static let keysPerBatch: Int = 256
 
     init(at time: UInt64, source: RowSource) {
@@ -25,7 +25,7 @@ final class FoundRows: ReadableRows {
 
     private func position(of key: Key) -> Int? { index.position(of: key, among: all.count) { all[$0].key } }
 
-    /// Reads all at once those of these keys that are not known yet.
+    /// Loads those of `keys` that are not known yet, in one batch.
     func find(_ keys: [[UInt8]]) throws {
         try source.fetched?.fetch(keys)
         if all.isEmpty { all.reserveCapacity(keys.count) }
@@ -39,8 +39,8 @@ final class FoundRows: ReadableRows {
         return row
     }
 
-    /// Reads together the keys that the patterns of a `SORT` name, since each would cost a round trip. A trial takes them for absent, and so shows
-    /// which they are. A second one has the weights, and shows the results.
+    /// Prefetches the keys that a `SORT`'s patterns name, since each would otherwise cost a round trip. A first trial run treats them as
+    /// absent, and records which they are. A second one has the weights, and finds the keys of the results.
     func findPatternKeys(of command: Command, on staged: StagedRows, _ interpreter: Interpreter) throws {
         guard command.operation?.hasKeyPatterns == true else { return }
         try find(command.usedKeys)
@@ -57,7 +57,7 @@ final class FoundRows: ReadableRows {
         }
     }
 
-    /// Empties a database, although the staged rows do not know which keys there are. Nil stands for all databases.
+    /// Empties a database by hiding its rows, since the staged rows can't list its keys. Nil means all databases.
     func flush(_ database: Database?, on staged: inout StagedRows) throws {
         for (key, _) in staged.changedRows where database ?? Database(of: key) == Database(of: key) { _ = try staged.remove(key) }
         hidden.insert(database)
@@ -94,10 +94,10 @@ final class FoundRows: ReadableRows {
         try source.elements(in: range, of: collection, limit: limit)
     }
 
-    /// Collections that a procedure makes are staged over these rows.
+    /// Always 0: the collections that a procedure creates are staged over these rows.
     var nextCollection: UInt64 { 0 }
 
-    // Questions about all keys are put to the table itself.
+    // These are stubs. Queries about all keys go to the table itself.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] { [] }
     var count: UInt64 { 0 }
     var others: OtherDatabases { OtherDatabases() }

@@ -1,12 +1,12 @@
 import DecreeRows
 
-/// What `SCAN` finds in a script: the table's keys, with the script's own changes.
+/// Computes what `SCAN` returns in a script: the table's keys, adjusted for the script's own changes.
 struct ListedKeys {
     let pattern: [UInt8]?
     let kind: KeyKind?
     let database: Database
 
-    /// `stored` is a page of the table. Keys that the script has made come with the last page.
+    /// Adjusts `stored`, a page of the table's keys. Keys that the script created are added to the last page.
     func page(_ stored: [[UInt8]], isLast: Bool, in rows: StagedRows, over found: FoundRows) throws -> [[UInt8]] {
         func isAsStored(_ key: [UInt8]) throws -> Bool {
             guard !rows.isCleared, let state = try rows.state(of: key), let before = try found.state(of: key) else { return false }

@@ -5,10 +5,10 @@ import DecreeRESPWriter
 package import DecreeShardState
 import NIOCore
 
-/// What the source of a function library defines.
+/// The result of loading a function library's source.
 package enum LoadedLibrary: Sendable {
     case library(FunctionLibrary)
-    /// In RESP.
+    /// The error, encoded in RESP.
     case error([UInt8])
 
     init(_ source: [UInt8], engine: ScriptEngine, machine: ScriptMachine) {
@@ -37,7 +37,7 @@ package enum LoadedLibrary: Sendable {
         return FunctionLibrary.Function(name: name, isReadOnly: fields[1] == .bulk([UInt8(ascii: "r")]), description: description)
     }
 
-    /// From the first line: `#!lua name=mylib`
+    /// Parses the library's name from the first line: `#!lua name=mylib`
     private static func name(_ source: [UInt8]) throws(RequestError) -> String {
         guard source.starts(with: Array("#!".utf8)) else { throw RequestError("ERR Missing library metadata") }
         let line = String(decoding: source.dropFirst(2).prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
@@ -62,7 +62,7 @@ package enum LoadedLibrary: Sendable {
     }
 }
 
-/// Limits the time of compiling a script or loading a library. Neither reaches keys.
+/// Limits the time spent compiling a script or loading a library. Neither can access keys.
 final class LoadingCaller: ScriptCaller {
     private let engine: ScriptEngine
     private let endsAt: NIODeadline

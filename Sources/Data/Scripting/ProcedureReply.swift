@@ -1,35 +1,35 @@
 package import DecreeRows
 package import DecreeShardState
 
-/// What the log keeps of a procedure's reply: the reply itself in RESP, and notes for the client's node.
+/// A procedure's reply as stored in the log: the reply itself in RESP, and notes for the client's node.
 package struct ProcedureReply {
-    /// For a client that tracks keys.
+    /// The keys that the procedure read, for a client that uses key tracking.
     package struct Reads {
-        /// As in the procedure.
+        /// The procedure's `tracker`.
         package let tracker: UInt64
         package let keys: [Key]
     }
 
     /// To be published once the effects are durable.
     package internal(set) var publications: [Publication] = []
-    /// For each publication of a transaction, the index of its request. Empty below feature level 6.
+    /// For each publication of a transaction, the index of the request that made it. Empty below feature level 6.
     package internal(set) var origins: [Int] = []
     package internal(set) var reads: Reads?
-    /// The procedure was quick, and has written nothing.
+    /// Whether the procedure ran within its step budget and wrote nothing, so it could have been sent as a read.
     package internal(set) var couldBeRead = false
-    /// What `MONITOR` shows of its scripts: lines that each end with a line feed.
+    /// The `MONITOR` lines for the commands of its scripts. Each ends with a line feed.
     package internal(set) var calls: Bytes = []
     package internal(set) var reply: [UInt8] = []
 }
 
-/// The byte form: count of notes, each with its `Kind` u8; then the reply.
+/// The encoding: count of notes, each with its `Kind` u8; then the reply.
 extension ProcedureReply: ByteForm {
     private enum Kind: UInt8 {
         /// The channel and the payload follow.
         case message, shardedMessage
         /// From feature level 3 on. The tracker u64 and a list of keys follow.
         case reads
-        /// Only for `Procedure.notes`. Nothing, a list of varints, and counted bytes follow.
+        /// Written only if `Procedure.notes` asks. Their payloads are nothing, a list of varints, and counted bytes, respectively.
         case couldBeRead, origins, calls
     }
 

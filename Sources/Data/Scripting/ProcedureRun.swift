@@ -10,12 +10,12 @@ import DecreeSharding
 import NIOCore
 import Synchronization
 
-/// Carries out one procedure on the rows that its shard has. What it changes stays here until the log has it.
+/// Runs one procedure on its shard's rows. Its changes are only staged here, and take effect through the log.
 final class ProcedureRun {
     private let procedure: Procedure
     private var time: UInt64 { rows.time }
     private var budget: AnswerBudget { AnswerBudget(byteCount: engine.memoryMax) }
-    /// First those of the shard, then those that other shards may get from it. Nil for a run across shards.
+    /// The shard's own key range, followed by the ranges that may move from it to other shards. Nil for a cross-shard run.
     private let keys: [KeyRange]?
     private let source: RowSource
     let engine: ScriptEngine
@@ -28,45 +28,45 @@ final class ProcedureRun {
     private var rows: StagedRows
     private var writes: [Command] = []
     private var answer = ProcedureReply()
-    /// Only for a client that tracks keys.
+    /// The keys read so far. Recorded only for a client that uses key tracking.
     private var readKeys: Set<Key> = []
     /// The approximate size of `writes` and of the publications.
     private var effectByteCount: Int = 0
     private var deletesAll = false
-    /// For each database that a run across shards has emptied by itself: how many keys `rows` had added to it by then.
+    /// For each database that a cross-shard run flushed individually, the number of keys that `rows` had added to it by then.
     private var emptied: [Database: Int64] = [:]
     private var isUnavailable = false
 
     /// Whether the running script is read-only.
     private var isReadOnly = false
-    /// What a transaction or a script has selected.
+    /// The database that the transaction or script has selected.
     private var database = Database.first
     private var wasDenied = false
     private let startedAt: NIODeadline
     private var chargedSteps: Int = 0
     private var scanPace = ScanPace()
-    /// The procedure's own time when its rows were first guessed.
+    /// The procedure's running time when a row was first guessed (`FetchedRows.hasGuessed`).
     private var guessesSince: TimeAmount?
-    /// The caller has read this count, so that a `SCRIPT KILL` also ends a run that still waits for its thread.
+    /// The number of `SCRIPT KILL` calls, as read by the caller. That way a kill also ends a run that is still waiting for its thread.
     private let killCount: Int
-    /// Why the procedure has ended before it was through.
+    /// Why the procedure was aborted, if it was.
     private var stopReason: String?
-    /// It has needed a key of another shard.
+    /// Whether the procedure tried to use a key of another shard.
     private var needsOtherShard: Bool = false
 
-    /// Without its key. The longest is a collection's row.
+    /// The assumed maximum size of a row in the read set, without its key. A collection's row is the longest.
     private static let expectedRowBytesMax: Int = 512
-    /// `MONITOR` shows so much of a procedure's commands. They enter the log with its reply.
+    /// How many bytes of a procedure's commands `MONITOR` shows. They are logged with its reply.
     private static let shownBytesMax = 64 << 10
-    // A step is about one instruction of Lua.
+    // The steps charged for each request. A step is about one Lua instruction.
     private static let requestSteps: Int = 300
-    /// For a read whose work may grow faster than its rows. It is more than a script may use on the event loop.
+    /// The steps charged for a read whose work may be superlinear in its rows. This exceeds a script's budget on the event loop.
     private static let costlyReadSteps: Int = 6000
     private static let bytesOfStep: Int = 16
-    /// Steps say little about the cost of some commands and instructions. So time counts as steps too.
-    /// A step lasts as long as a read of the clock, within these bounds. So a script takes the same way under an emulator or a profiler.
+    /// The bounds on a step's duration. Steps understate the cost of some commands and instructions, so elapsed time is charged as steps
+    /// too. A step lasts as long as one clock read, so a script takes the same path under an emulator or a profiler.
     private static let nanosecondsOfStep: ClosedRange<Int64> = 25...2500
-    /// A key that is wrongly taken for absent may keep a script in a loop.
+    /// The time limit once a row was guessed. A key that is wrongly assumed to be absent may keep a script in a loop.
     private static let dryRunTimeMax: TimeAmount = .milliseconds(250)
 
     init(
@@ -84,7 +84,7 @@ final class ProcedureRun {
         killCount = killCalls
     }
 
-    /// Nil if the rows could not be read.
+    /// Runs the procedure. Returns nil if the rows could not be read.
     func result() -> ProcedureResult? {
         do {
             try source.budgeted?.chargeLuaSteps(Self.requestSteps)
@@ -102,7 +102,7 @@ final class ProcedureRun {
             if procedure.isTransaction, procedure.notes.contains(.run) {
                 answer.origins += repeatElement(index, count: answer.publications.count - answer.origins.count)
             }
-            // A procedure that has come to its end is not stopped for its time.
+            // Don't check the time limit after the last request.
             if index + 1 < procedure.requests.count { _ = shouldStop(after: Self.requestSteps) }
             if isUnavailable { return nil }
             if needsOtherShard { return ProcedureResult(transaction: Self.effects(answering: Procedure.needsOtherShardReply)) }
@@ -115,7 +115,7 @@ final class ProcedureRun {
         } else {
             guard charge(0, after: elapsed) else { return nil }
         }
-        // A script can answer with any error, and its node must not take that for a sign to run it again.
+        // A script can return any error. Alter this one, or the client's node would take it as the signal to rerun the script.
         if reply == Procedure.needsOtherShardReply { reply[reply.count - 3] = UInt8(ascii: ".") }
         return result(answering: reply)
     }
@@ -131,7 +131,7 @@ final class ProcedureRun {
             writtenRows: isBudgeted || deletesAll ? [] : rows.changedRows,
             stagedChanges: isBudgeted && !writes.isEmpty ? rows.changes : nil)
         let bound = engine.parser.commandBytesMax
-        // The exact size needs the hashes of long values.
+        // Estimate first, since the exact size requires hashing long values.
         let roughCount = found.all.reduce(Command.mutation(.transaction(effects)).byteCount) {
             $0 + $1.key.count + Self.expectedRowBytesMax
         }
@@ -140,7 +140,7 @@ final class ProcedureRun {
         return stopped(because: "what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound)")
     }
 
-    /// The same for a run across shards.
+    /// Like `result`, for a cross-shard run.
     func crossShardResult() -> CrossShardResult? {
         guard let effects = result()?.writesAndReply,
             let writes = effects.writes.isEmpty ? [] : try? rows.effects(of: effects.writes, over: found)
@@ -148,7 +148,7 @@ final class ProcedureRun {
         return CrossShardResult(outcome: .value(effects.reply), writes: writes)
     }
 
-    /// Returns false if the rows refuse further work.
+    /// Charges steps to the budget. Returns false if the rows refuse further work.
     private func charge(_ steps: Int, after elapsed: TimeAmount) -> Bool {
         let due: Int = stepsDue(steps, after: elapsed)
         chargedSteps += due
@@ -181,7 +181,7 @@ final class ProcedureRun {
                 throw RequestError("ERR unknown command '\(arguments.prefix(0))'")
             }
             if case .select? = role { return try perform(role, arguments, version) }
-            // What a script selects holds only for that script.
+            // A script's `SELECT` lasts only until that script ends.
             let selected: Database = database
             defer { database = selected }
             return try perform(role, arguments, version)
@@ -206,7 +206,7 @@ final class ProcedureRun {
             try checkMemory(effectByteCount)
             let publication = try Publication(request: arguments, isSharded: isSharded)
             answer.publications.append(publication)
-            // The log has the script's effects, so no other replica has to arrive at the same count.
+            // The count may be specific to this node: only the script's effects are logged, so no other replica recomputes it.
             return .integer(Int64(engine.commands.receiverCount(of: publication)))
         }
     }
@@ -229,8 +229,8 @@ final class ProcedureRun {
         }
     }
 
-    /// Job queues delete several keys for each job, and most do not exist. The conditions name those already, and a long entry holds up
-    /// every replica's table.
+    /// Drops absent keys from a `DEL`. Job queues delete several keys per job, most of which do not exist. The conditions already cover
+    /// those keys, and a long entry delays every replica's table.
     private func withoutAbsentKeys(_ write: AnyWrite) throws(RequestError) -> AnyWrite {
         guard source.view != nil, let deletion = write.operation as? DeleteKeys else { return write }
         try begin(.mutation(.write(write)))
@@ -243,7 +243,7 @@ final class ProcedureRun {
         let write = Corrections.applied(to: write.hasTTL ? write.operation.anchored(at: time).erased : write, atLevel: source.featureLevel)
         let command: Command = .mutation(.write(write))
         if let computed = write.operation.computed { return try outcome(ofEffects: computed) }
-        // Across shards, the log gets only the rows that the write has made.
+        // A cross-shard run needs no level check, since it logs only the resulting rows.
         guard keys == nil || write.code.level <= source.featureLevel else {
             throw refusal(below: FeatureLevel(rawValue: write.code.level))
         }
@@ -251,12 +251,12 @@ final class ProcedureRun {
         try checkMemory(effectByteCount + byteCount)
         var staged = write
         if write.isFlush, let database = (write.operation as? Flush)?.database {
-            // The rows that are staged here do not know which others there are. Across shards they become the effects, so they
-            // must keep what was deleted in other databases.
+            // The staged rows can't list a database's keys, so stage a `FLUSHALL` if the other databases are empty. Not in a cross-shard
+            // run: there the staged rows become the effects, so they must keep the deletions in other databases.
             guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }), keys != nil else { return try empty(database) }
             staged = Flush(database: nil).erased
         }
-        // Across shards the log gets rows instead of commands, and each shard takes what its level allows.
+        // A cross-shard run logs rows instead of commands, and each shard keeps what its feature level allows.
         let rules: EntryRules = keys == nil ? .newest : EntryRules(level: source.featureLevel)
         let outcome = try reading { try engine.interpreter.perform(staged, slot: 0, on: &rows, rules: rules, budget: budget) }
         if write.isFlush {
@@ -265,7 +265,7 @@ final class ProcedureRun {
         }
         if case .failed = outcome { return outcome }
         try checkMemory(outcome.byteCount)
-        // A write whose condition does not hold has only read its key. In the log it would look like the key's writer.
+        // A write whose condition failed only read its key. Don't log it, or it would look like the key's writer.
         if case .set(isApplied: false, previous: _) = outcome { return outcome }
         if writes.isEmpty { writes.reserveCapacity(8) }
         writes.append(command)
@@ -273,14 +273,16 @@ final class ProcedureRun {
         return outcome
     }
 
-    /// `UNAVAILABLE` tells a client to send the script again. That would repeat the effects which it keeps.
+    /// Returns the error for a feature level that is too low. Once there are effects, the code is `ERR`: `UNAVAILABLE` would make the
+    /// client resend the script, and repeat them.
     private func refusal(below level: FeatureLevel) -> RequestError {
         let failure = ServiceFailure.featureLevelNotReached(level)
         let hasEffects = !writes.isEmpty || !answer.publications.isEmpty
         return RequestError(hasEffects ? "ERR \(failure.codeAndText.text)" : failure.errorText)
     }
 
-    /// A leader runs further scripts on the staged rows, and those would still find the keys. Across shards, locks keep them waiting.
+    /// Flushes one database, which only a cross-shard run can do. A leader runs later scripts on the staged rows, and those would still
+    /// find the keys. Across shards, locks make them wait.
     private func empty(_ database: Database) throws(RequestError) -> Outcome {
         guard keys == nil else {
             throw RequestError("ERR a script can't empty one database while others have keys: send FLUSHDB by itself")
@@ -291,8 +293,8 @@ final class ProcedureRun {
         return .done
     }
 
-    /// Logs the simpler writes that a write amounts to. Their size bounds the time that every replica needs for the entry.
-    /// A short `PFADD` is logged itself, since its effect has up to 12 KiB.
+    /// Logs a computed write as its simpler effects, whose size bounds the time that every replica needs for the entry. A short `PFADD` is
+    /// logged as itself, since its effect is up to 12 KiB.
     private func outcome(ofEffects write: any ComputedWrite) throws(RequestError) -> Outcome {
         let (result, effects): (Outcome, [any WriteOperation]) = try reading {
             do { return try write.effects(on: rows, in: engine.interpreter.context(now: time)) } catch is WrongKind {
@@ -349,7 +351,7 @@ final class ProcedureRun {
         }
     }
 
-    /// Answers from the table, without what has been changed here.
+    /// Answers a query from the table, ignoring this run's staged changes.
     private func answerOfAll(_ query: Query) throws(RequestError) -> Outcome {
         try begin(.query(query))
         return try reading { try source.answer(query) }
@@ -376,7 +378,7 @@ final class ProcedureRun {
         return (next, try reading { try listed.page(stored, isLast: next == 0, in: rows, over: found) })
     }
 
-    /// Stops at the first page that brings the keys to `enough`.
+    /// Returns the keys that match `pattern`. It stops after the page on which their number reaches `enough`.
     private func allKeys(_ pattern: [UInt8]?, in database: Database, enough: Int = .max) throws(RequestError) -> [[UInt8]] {
         var keys: [[UInt8]] = []
         var next: UInt64 = 0
@@ -390,7 +392,7 @@ final class ProcedureRun {
         return keys
     }
 
-    /// The table draws among its own keys. If that one is gone, or there is none, one of the first that are left is taken.
+    /// Returns a random key from the table. If this run deleted that key, or the table has none, it picks one of the first remaining keys.
     private func randomKey(seed: UInt64, in database: Database) throws(RequestError) -> [UInt8]? {
         if case .value(let name?) = try answerOfAll(.randomKey(seed: seed, in: database)),
             try reading({ try rows.state(of: database.stored(name)) }) != nil
@@ -445,7 +447,7 @@ final class ProcedureRun {
 
 extension ProcedureRun: ScriptCaller {
     func shouldStop(after steps: Int) -> Bool {
-        // The wait for other nodes is not the procedure's own time.
+        // Time spent waiting for other nodes does not count as running time.
         let elapsed: TimeAmount = engine.thread.now - startedAt - (keys == nil ? source.fetched?.waitedTime ?? .zero : .zero)
         if keys == nil, source.hasGuessed {
             guessesSince = guessesSince ?? elapsed
@@ -470,7 +472,7 @@ extension ProcedureRun: ScriptCaller {
 
     func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply {
         do throws(RequestError) {
-            // Lua asks for itself only after a thousand steps, and these may be calls.
+            // Check here too: Lua checks only every thousand steps, and many of those may be calls.
             guard !shouldStop(after: Self.requestSteps + arguments.byteCount / Self.bytesOfStep) else { throw .unavailable }
             return try call(arguments, version)
         } catch {
@@ -524,6 +526,6 @@ extension ProcedureRun: ScriptCaller {
 
 extension RequestError {
     fileprivate static let notAllowed = RequestError("ERR This Redis command is not allowed from script")
-    /// The run counts for nothing, so no client sees this.
+    /// The run is discarded after this error, so no client sees it.
     fileprivate static let unavailable = RequestError("UNAVAILABLE the rows can't be read now")
 }

@@ -9,7 +9,8 @@ extension Publication {
         +convert-to-slave +fix-slave-config +slave +slave-reconf-done +replica-reconf-done +sentinel +sdown -sdown +odown -odown
         """.split(whereSeparator: \.isWhitespace).map { Array($0.utf8) })
 
-    /// Only the node itself may publish such a message, since client libraries move to any address that it names.
+    /// Whether this message is on a Sentinel event channel. Only the node itself may publish there, since client libraries switch to any
+    /// address that the message names.
     package var isSentinelEvent: Bool {
         !isSharded && (channel.first == UInt8(ascii: "+") || channel.first == UInt8(ascii: "-")) && Self.sentinelChannels.contains(channel)
     }

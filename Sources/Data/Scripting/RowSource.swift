@@ -3,9 +3,9 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Where a procedure gets its rows. After a call has thrown, the run counts for nothing.
+/// Where a procedure gets its rows. If a call throws, the run is discarded.
 enum RowSource {
-    /// The procedure runs beside the rows, within a budget of steps.
+    /// The procedure runs on the thread that owns the rows, within a budget of steps.
     case budgeted(BudgetedRows)
     /// The procedure has its own thread at the leader, and only time limits it.
     case view(ScriptTableView)
@@ -50,7 +50,7 @@ enum RowSource {
         }
     }
 
-    /// Answers for all keys, for libraries and for watched keys.
+    /// Answers a query about all keys, function libraries or watched keys.
     func answer(_ query: Query) throws -> Outcome {
         switch self {
         case .budgeted(let rows): try rows.answer(query)
@@ -68,5 +68,5 @@ enum RowSource {
     }
 }
 
-/// The rows can't be read now. Their owner knows why.
+/// Thrown when the rows can't be read now. The owner of the rows knows the cause.
 struct RowsUnavailable: Error {}

@@ -1,7 +1,7 @@
-/// Makes the pages larger while a script goes on with one `SCAN`. Each page depends on the one before, and costs a trip to the table or to
-/// another node. `COUNT` is only a hint, also in Redis.
+/// Grows the page size while a script continues one `SCAN`. Each page depends on the previous one, and costs a round trip to the table or
+/// to another node. `COUNT` is only a hint, as in Redis.
 struct ScanPace {
-    /// A script that takes few pages gets the size that it asks for.
+    /// The number of first pages that have the requested size.
     private static let freePageCount: Int = 8
     /// Scripts pass a page to `unpack`, which takes fewer than 8,000 values.
     private static let sparseCountMax: Int = 4096
@@ -12,7 +12,7 @@ struct ScanPace {
     private var lastCount: Int = 0
     private var lastMatchCount: Int = 0
 
-    /// How many rows the next page looks at.
+    /// Returns how many rows to examine for the next page.
     mutating func count(at next: UInt64, asked: Int) -> Int {
         pageCount = next != 0 && next == cursor ? pageCount + 1 : 0
         let countMax: Int = lastMatchCount < asked ? Self.sparseCountMax : Self.denseCountMax

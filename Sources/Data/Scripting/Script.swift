@@ -2,9 +2,9 @@ package import DecreeRESP
 
 /// The source of a script.
 package struct Script {
-    /// What Lua gets: without a first line that begins with `#!`, but with its end, so that the numbers of lines are right.
+    /// The source as passed to Lua. A `#!` line is emptied but keeps its line feed, so that line numbers stay correct.
     let body: [UInt8]
-    /// The first line says `flags=no-writes`.
+    /// Whether the first line has `flags=no-writes`.
     private(set) var isReadOnly = false
 
     init(_ source: [UInt8]) {
@@ -42,7 +42,7 @@ package struct Script {
         }
     }
 
-    /// `EVAL source count key … argument …`. It is valid as long as its `Arguments`.
+    /// A parsed `EVAL source count key … argument …`. It is valid only as long as its `Arguments`.
     package struct Call {
         /// The source, its hash, or a function's name.
         package let name: UnsafeRawBufferPointer

@@ -3,19 +3,19 @@ import DecreeRows
 import DequeModule
 import Synchronization
 
-/// The scripts that `EVALSHA` finds, by the hash of their source. Every node has those that any node was given since it started.
+/// The scripts that `EVALSHA` finds, by the hash of their source. Each node holds the scripts that any node has received since it started.
 package final class ScriptCache: Sendable {
     private struct State {
         var sources: [HashedKey: [UInt8]] = [:]
-        /// `EVAL` comes with the same source again and again, and a look-up costs a tenth of SHA-1.
+        /// Each source's hash. `EVAL` sends the same source repeatedly, and a lookup costs a tenth of computing SHA-1.
         var hashes: [HashedKey: [UInt8]] = [:]
         var order: Deque<[UInt8]> = []
         var byteCount: Int = 0
     }
 
-    /// The oldest make room for new ones.
+    /// Above this size, the oldest scripts are evicted.
     private static let byteCountMax: Int = 64 << 20
-    /// What a script takes besides its source: its hash, and its entries in the dictionaries. For a short script that is most of it.
+    /// A script's memory besides its source: its hash and its dictionary entries. For a short script that is most of its size.
     private static let overheadBytes = 256
 
     private let state = Mutex<State>(State())
@@ -24,7 +24,7 @@ package final class ScriptCache: Sendable {
 
     package var count: Int { state.withLock { $0.sources.count } }
 
-    /// In the order in which they came.
+    /// The scripts' hashes, oldest first.
     package var hashes: [[UInt8]] { state.withLock { Array($0.order) } }
 
     /// `hash` is in lower case.

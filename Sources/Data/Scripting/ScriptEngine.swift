@@ -7,31 +7,31 @@ package import DecreeSharding
 package import NIOCore
 package import Synchronization
 
-/// Runs the scripts of a node: on their shard's table thread, or if they are slow, on a thread that each shard has for that.
+/// Runs a node's scripts. Fast ones run on their shard's table thread, and slow ones on a dedicated thread per shard.
 package final class ScriptEngine: Sendable {
-    /// More machines are made when they are needed, and not kept.
+    /// The number of idle Lua machines to keep. More are created on demand, and then discarded.
     private static let idleMachinesMax: Int = 8
 
     package let cache = ScriptCache()
-    /// Sources that clients can't name: libraries, and scripts that came with a call. The caller's node has decided that those exist.
+    /// Sources that clients can't name by hash: libraries, and scripts sent along with a call. The caller's node decided that they exist.
     fileprivate let unlisted = ScriptCache()
     package let history = ScriptHistory()
     let parser: CommandParser
     let interpreter: Interpreter
     let keysReplyMax: Int
     package let shardCount: Atomic<Int>
-    /// A script that runs for longer is ended, unless its data has raised the limit (`ScriptTimeLimit`).
+    /// A script that runs longer is aborted, unless the data that it read has raised the limit (`ScriptTimeLimit`).
     let timeMax: TimeSpan
-    /// Memory for the variables of a script, in bytes. A script that needs more is ended.
+    /// The memory limit for a script's variables, in bytes. A script that needs more is aborted.
     let memoryMax: Int = 64 << 20
     let log: @Sendable (String) -> Void
-    /// Compiles scripts and loads libraries.
+    /// The thread that compiles scripts and loads libraries.
     let thread: any ScriptThread
     let makeThread: @Sendable () -> any ScriptThread
     private let idleMachines = Mutex<[SharedMachine]>([])
     private let commandPort: Mutex<any CommandPort>
     fileprivate let running = Atomic(0)
-    /// Counts the requests to end what is running.
+    /// The number of `SCRIPT KILL` calls so far.
     let killCount = Atomic(0)
 
     package init(
@@ -54,12 +54,12 @@ package final class ScriptEngine: Sendable {
 
     var commands: any CommandPort { commandPort.withLock { $0 } }
 
-    /// A running script sees the new ACL rules with its next call.
+    /// Replaces the command table and ACLs. A running script sees the new rules from its next call on.
     package func use(_ commands: any CommandPort) { commandPort.withLock { $0 = commands } }
 
     package func kill() { killCount.add(1, ordering: .relaxed) }
 
-    /// Answers with an error if the source can't be compiled.
+    /// Compiles a script. The future holds an error if that fails, and otherwise nil.
     package func compile(_ source: [UInt8], hash: [UInt8], on eventLoop: any EventLoop) -> EventLoopFuture<[UInt8]?> {
         thread.submit(for: eventLoop) { [self] in withMachine { $0.compile(Script(source).body, hash: hash, for: LoadingCaller(self)) } }
     }
@@ -69,7 +69,7 @@ package final class ScriptEngine: Sendable {
         thread.submit(for: eventLoop) { [self] in withMachine { LoadedLibrary(source, engine: self, machine: $0) } }
     }
 
-    /// The machines keep a library's compiled source by this.
+    /// Returns the hash under which the Lua machines cache a compiled library.
     func hash(ofLibrary source: Bytes) -> Bytes { unlisted.insert(source).hash }
 
     private func withMachine<Value: Sendable>(_ body: (ScriptMachine) -> Value) -> Value {
@@ -100,10 +100,10 @@ package final class ScriptEngine: Sendable {
         }
     }
 
-    /// Runs the commands of one event loop whose keys lie in several shards.
+    /// Returns the port that runs one event loop's cross-shard commands.
     package func crossShardPort(on eventLoop: any EventLoop) -> any CrossShardPort { CrossShardThreads(self, on: eventLoop) }
 
-    /// Carries out the procedures of one shard.
+    /// Returns the port that runs one shard's procedures.
     package func port(for keys: [KeyRange], on eventLoop: any EventLoop) -> any ProcedurePort {
         ShardScripts(engine: self, keys: keys, thread: makeThread(), eventLoop: eventLoop)
     }
@@ -136,7 +136,7 @@ private final class ShardScripts: ProcedurePort, BudgetedProcedurePort {
 
     func scriptText(of source: Procedure.Source) -> Bytes? {
         guard let text = source.text else { return engine.cache.source(of: source.hash) ?? engine.unlisted.source(of: source.hash) }
-        // The machines keep what they have compiled by its hash.
+        // Verify the hash, since the Lua machines cache compiled scripts by it.
         return engine.unlisted.insert(text).hash == source.hash ? text : nil
     }
 

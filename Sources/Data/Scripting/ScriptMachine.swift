@@ -12,21 +12,22 @@ enum CallPermission: Int32 {
     case wrongArguments = -2
 }
 
-/// What a script needs while it runs.
+/// The callbacks that a running script uses.
 protocol ScriptCaller: AnyObject {
     /// Carries out `redis.call`.
     func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply
     /// Whether the script's user may send this command. It is not carried out.
     func mayCall(_ arguments: Arguments) -> CallPermission
     func log(level: Int, _ text: String)
-    /// Asked about every thousand steps, and before a costly call of Lua's library. A step is about one instruction of Lua.
+    /// Whether to abort the script. It is called about every thousand steps, and before a costly call into Lua's library. A step is about
+    /// one Lua instruction.
     func shouldStop(after steps: Int) -> Bool
 }
 
-/// Lua 5.1, as scripts for Redis know it. Confined to one thread at a time.
+/// A Lua 5.1 interpreter with the environment that Redis scripts expect. Only one thread may use it at a time.
 final class ScriptMachine {
     enum End {
-        /// In RESP. It may be an error.
+        /// The reply, encoded in RESP. It may be an error.
         case reply([UInt8])
         case stopped
         case outOfMemory
@@ -36,17 +37,17 @@ final class ScriptMachine {
     private var machine: OpaquePointer?
     fileprivate var caller: (any ScriptCaller)?
     fileprivate var output: [UInt8] = []
-    /// The reply of the last call, where Lua finds it.
+    /// The reply to the last `redis.call`. Lua reads it from this buffer.
     private var callReply = ByteBuffer()
 
-    /// Between runs each of these two buffers keeps no more memory than this.
+    /// The most memory that `output` and `callReply` each keep between runs.
     private static let keptBytesMax: Int = 64 << 10
 
     init(memoryMax: Int) { self.memoryMax = memoryMax }
 
     deinit { if let machine { ScriptMachineDestroy(machine) } }
 
-    /// `hash` is the source's, in hexadecimal.
+    /// Runs a script. `hash` is the hash of its source, in hexadecimal.
     func run(_ call: Script.Call, of source: [UInt8], hash: [UInt8], version: ProtocolVersion, for caller: any ScriptCaller) -> End {
         end(source, named: hash, for: caller) { machine, name, source in
             call.withOperands { ScriptMachineRun(machine, name, source, $0, Int32(version.rawValue)) }
@@ -67,10 +68,10 @@ final class ScriptMachine {
         end(source, named: Self.libraryPrefix + hash, for: caller) { ScriptMachineLoadLibrary($0, $1, $2) }
     }
 
-    /// The same source may be a script, too.
+    /// Distinguishes a library's name from that of a script with the same source.
     private static let libraryPrefix = Array("library ".utf8)
 
-    /// Nil if the source can be compiled, and else the error.
+    /// Compiles a script. Returns the error, or nil on success.
     func compile(_ source: [UInt8], hash: [UInt8], for caller: any ScriptCaller) -> [UInt8]? {
         switch end(source, named: hash, for: caller, { ScriptMachineCompile($0, $1, $2) }) {
         case .reply(let error): return error.isEmpty ? nil : error
@@ -78,7 +79,7 @@ final class ScriptMachine {
         }
     }
 
-    /// `run` gets the machine, the name and the source.
+    /// Calls `run` with the machine, the name and the source, and returns how the run ended.
     private func end(
         _ source: [UInt8], named name: [UInt8], for caller: any ScriptCaller,
         _ run: (OpaquePointer, UnsafePointer<CChar>?, ScriptBytes) -> ScriptEnd
@@ -94,7 +95,7 @@ final class ScriptMachine {
         case ScriptFinished: return .reply(output.count > Self.keptBytesMax ? output : output.withUnsafeBytes { [UInt8]($0) })
         case ScriptStopped: return .stopped
         default:
-            // What is left over may take all the memory that there is.
+            // Discard the machine, since what the script left behind may fill all its memory.
             ScriptMachineDestroy(machine)
             self.machine = nil
             return .outOfMemory

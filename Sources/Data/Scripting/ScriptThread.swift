@@ -2,7 +2,7 @@ import DecreeReplica
 import Dispatch
 package import NIOCore
 
-/// Where a shard's slow scripts run, one after the other. The simulator has its own, on virtual time.
+/// The thread on which a shard's slow scripts run, one at a time. The simulator has its own implementation, on virtual time.
 package protocol ScriptThread: AnyObject, Sendable {
     /// The clock that limits how long a script runs.
     var now: NIODeadline { get }
@@ -12,7 +12,7 @@ package protocol ScriptThread: AnyObject, Sendable {
     /// Runs `work` after everything that was submitted before.
     func submit<Value: Sendable>(for eventLoop: any EventLoop, _ work: @escaping @Sendable () -> Value) -> EventLoopFuture<Value>
 
-    /// Blocks the submitted work that calls it, until `ask` has run on the event loop and has answered.
+    /// Runs `ask` on the event loop, and blocks until it answers. It must be called from submitted work.
     func wait<Value: Sendable>(on eventLoop: any EventLoop, _ ask: @escaping @Sendable (@escaping (Value?) -> Void) -> Void) -> Value?
 }
 
@@ -32,7 +32,7 @@ final class DispatchScriptThread: ScriptThread {
 
     var now: NIODeadline { .now() }
 
-    /// The thread may lose its core during one of the two reads.
+    /// The smaller of two measurements, since the thread may be preempted during one.
     var clockReadTime: TimeAmount {
         let times: (NIODeadline, NIODeadline, NIODeadline) = (now, now, now)
         return min(times.1 - times.0, times.2 - times.1)
