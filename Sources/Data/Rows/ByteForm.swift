@@ -1,4 +1,4 @@
-/// A value that is stored, or sent to other nodes.
+/// A value with a binary encoding (its *byte form*), in which it is stored or sent to other nodes.
 @usableFromInline package protocol ByteForm {
     /// The approximate size of the byte form.
     var byteCount: Int { get }
@@ -13,6 +13,6 @@ extension ByteForm {
         return writer.bytes
     }
 
-    /// It is an error if bytes are left over.
+    /// Decodes all of `bytes`. Throws if some are left over.
     @inlinable package init(bytes: [UInt8]) throws(CodingError) { self = try ByteReader.reading(bytes, Self.init(from:)) }
 }

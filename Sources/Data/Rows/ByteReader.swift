@@ -1,13 +1,13 @@
-/// Decodes a byte form, and throws if the bytes are invalid. Bytes from outside never trap.
+/// Decodes a byte form. Invalid bytes throw an error and never trap, so untrusted input is safe.
 ///
-/// A reader is valid no longer than the buffer that it reads; `reading` keeps the two together.
+/// A reader must not outlive its buffer. `reading` guarantees that.
 @usableFromInline package struct ByteReader {
     @usableFromInline let buffer: UnsafeRawBufferPointer
     @usableFromInline var position = 0
 
     @inlinable package init(_ buffer: UnsafeRawBufferPointer) { self.buffer = buffer }
 
-    /// Decodes all of `bytes`. It is an error if `body` leaves some over.
+    /// Decodes all of `bytes`. Throws if `body` leaves some unread.
     @inlinable package static func reading<Value>(
         _ bytes: [UInt8], _ body: (inout ByteReader) throws(CodingError) -> Value
     ) throws(CodingError) -> Value {
@@ -52,7 +52,7 @@
         while true {
             let byte = try read(UInt8.self)
             let bits = UInt64(byte & 0x7F)
-            // Each number has only one valid form: no superfluous zero byte at the end, and nothing beyond 64 bits.
+            // Only the canonical encoding is valid: no trailing zero byte, and nothing beyond 64 bits.
             guard shift < 63 || (shift == 63 && bits <= 1), shift == 0 || byte != 0 else { throw .malformed("a variable-length number") }
             number |= bits << shift
             if byte < 0x80 { return number }
@@ -60,7 +60,8 @@
         }
     }
 
-    /// Reads a number of elements that take at least one byte each. So a forged count can't make the caller reserve memory.
+    /// Reads a count of elements that take at least one byte each. Throws if fewer bytes remain, so that a forged count can't make the
+    /// caller reserve memory.
     @inlinable package mutating func readCount() throws(CodingError) -> Int {
         let number = try readVarint()
         guard number <= UInt64(remaining) else { throw .truncated }
@@ -69,7 +70,7 @@
 
     @inlinable package mutating func read(raw count: Int) throws(CodingError) -> [UInt8] { [UInt8](try readView(count)) }
 
-    /// Makes no copy. The result is valid no longer than the reader's buffer.
+    /// Returns the next `count` bytes without copying them. The result must not outlive the reader's buffer.
     @inlinable package mutating func readView(_ count: Int) throws(CodingError) -> UnsafeRawBufferPointer {
         guard count >= 0 else { throw .malformed("a length") }
         let start = try advance(count)
@@ -102,7 +103,7 @@
         let count = try readCount()
         guard count > 0 else { return [] }
         var items: [Item] = []
-        // An item may take far more memory than bytes.
+        // Cap the reservation: a decoded item may take far more memory than its encoding.
         items.reserveCapacity(min(count, 1024))
         for _ in 0..<count { items.append(try item(&self)) }
         return items

@@ -57,7 +57,7 @@
 
     @inlinable package mutating func write(flag: Bool) { storage.append(flag ? 1 : 0) }
 
-    /// For a length that is known only after what it counts has been written.
+    /// Overwrites two bytes. Use it to fill in a length that is known only after the data has been written.
     @inlinable package mutating func overwriteBigEndian(_ number: UInt16, at offset: Int) {
         storage[offset] = UInt8(number >> 8)
         storage[offset + 1] = UInt8(number & 0xFF)

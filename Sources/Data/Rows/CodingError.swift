@@ -6,7 +6,7 @@
     case trailingBytes(Int)
     /// Another version of this software wrote the bytes.
     case unknownVersion(UInt8)
-    /// The version is known, but it has no such kind.
+    /// The version is known, but the kind tag is not.
     case unknownKind(UInt8)
     /// A field holds a value that no writer produces.
     case malformed(String)

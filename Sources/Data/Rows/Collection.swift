@@ -1,6 +1,6 @@
 import DecreeHashing
 
-/// What a key's row says of a hash, set, sorted set, list or stream. Each element has a row of its own.
+/// The metadata of a hash, set, sorted set, list or stream, stored in its key's row. Each element has a row of its own.
 package struct Collection: Hashable, Sendable {
     /// The numbers are part of the disk format.
     package enum Kind: UInt8, Hashable, Sendable, CaseIterable {
@@ -10,18 +10,18 @@ package struct Collection: Hashable, Sendable {
         case list = 4
         case stream = 5
 
-        /// Elements that are found by their own bytes.
+        /// Whether elements are looked up by their own bytes (a field or a member).
         package var hasMembers: Bool { self == .hash || self == .set || self == .sortedSet }
     }
 
     package let kind: Kind
-    /// Names the elements. No other collection of the shard ever has the same number.
+    /// Links the element rows to this collection. It is unique within the shard, and never reused.
     package var id: UInt64
-    /// As clients count: a member of a sorted set counts once, though it has several rows.
+    /// The number of elements as clients see it: a member of a sorted set counts once, although it has several rows.
     package var count: UInt64 = 0
-    /// The sum of the checksums of all elements. So the row of the key says which elements there have to be.
+    /// The sum of the checksums of all elements, so that the elements can be verified against the key's row.
     package var hash: UInt64 = 0
-    /// Further numbers, by kind.
+    /// Additional numbers, whose meaning depends on `kind`.
     package var details: [UInt64] = []
     /// The order of a small hash or set, as text (`MemberOrder`). It needs feature level 4.
     package var order: Bytes?
@@ -31,7 +31,7 @@ package struct Collection: Hashable, Sendable {
         self.id = id
     }
 
-    /// The same with the order counted into `hash`. It identifies the collection as well, is short, and every release can read it.
+    /// A copy with `order` folded into `hash`. It identifies the collection equally well, but is short, and every release can read it.
     package var summary: Collection {
         var summary: Collection = self
         if let order = summary.order.take() { summary.hash &+= Checksum.of(order) }
@@ -39,7 +39,7 @@ package struct Collection: Hashable, Sendable {
     }
 }
 
-/// What a key can have: a string or a collection. The numbers are those of the file.
+/// The type of a key's value: a string or a collection. The numbers are part of the disk format.
 package enum KeyKind: UInt8, Hashable, Sendable, CaseIterable {
     case string = 0
     case hash = 1
@@ -50,7 +50,7 @@ package enum KeyKind: UInt8, Hashable, Sendable, CaseIterable {
 
     package init(_ kind: Collection.Kind?) { self = kind.flatMap { KeyKind(rawValue: $0.rawValue) } ?? .string }
 
-    /// As `TYPE` says it.
+    /// The name that `TYPE` returns.
     package var name: String {
         switch self {
         case .string: "string"
@@ -68,8 +68,8 @@ package enum KeyKind: UInt8, Hashable, Sendable, CaseIterable {
     }
 }
 
-/// The row's value is text, so that SQL can read it: the numbers above in their order, with spaces between them. `order` follows in double
-/// quotes. The views put commas for the spaces, and read the result as JSON.
+/// The row's value is text, so that SQL can read it: `id`, `count`, `hash` and `details`, separated by spaces, then `order` in double
+/// quotes. The SQL views replace the spaces with commas, and parse the result as JSON.
 extension Collection {
     package var bytes: [UInt8] { bytes(followedBy: nil) }
 
@@ -79,10 +79,10 @@ extension Collection {
         }
     }
 
-    /// Nil for what `bytes` never returns.
+    /// Parses the text that `bytes` produces. Returns nil if it is malformed.
     package init?(kind: Kind, bytes: [UInt8]) {
         self.init(kind: kind, id: 0)
-        // Each command on a collection comes here, and most collections need no array of details.
+        // This runs for every command on a collection, so allocate `details` only if needed. Most collections have none.
         var index = 0
         let end: Int = bytes.forEachNumber { number in
             switch index {
@@ -104,13 +104,13 @@ extension Collection {
     }
 }
 
-/// Numbers as text, with a space between two.
+/// Lists of numbers as decimal text, separated by spaces.
 extension [UInt8] {
     fileprivate static var quote: UInt8 { UInt8(ascii: "\"") }
 
     package init(numbers: [UInt64]) { self.init(numberCount: numbers.count, quoting: nil, followedBy: nil) { numbers[$0] } }
 
-    /// Each write to a collection comes here. So the text is written on the stack, from its end, and allocated once.
+    /// Formats the numbers. This runs for every write to a collection, so the text is built backwards on the stack, and allocated once.
     @inline(__always) init(numberCount: Int, quoting quoted: Bytes?, followedBy last: UInt8?, _ number: (Int) -> UInt64) {
         self = withUnsafeTemporaryAllocation(byteCount: 21 * numberCount + (quoted?.count ?? 0) + 4, alignment: 1) { text in
             var start: Int = text.count
@@ -144,7 +144,7 @@ extension [UInt8] {
         }
     }
 
-    /// Returns the offset of the first byte that is neither a digit nor a space, or `count`.
+    /// Passes each number to `body`. Returns the offset of the first byte that is neither a digit nor a space, or else `count`.
     @inline(__always) fileprivate func forEachNumber(_ body: (UInt64) -> Void) -> Int {
         var number: UInt64 = 0
         var offset: Int = 0
@@ -168,7 +168,7 @@ extension [UInt8] {
 }
 
 extension [UInt64] {
-    /// Nil for what is no such text.
+    /// Parses numbers that are separated by spaces. Returns nil if the text has any other character.
     package init?(text: [UInt8]) {
         self = []
         reserveCapacity(8)
@@ -176,5 +176,5 @@ extension [UInt64] {
     }
 }
 
-/// A command for one kind of value met another one. It has changed nothing.
+/// A command was used on a key of another type (`WRONGTYPE`). It changed nothing.
 package struct WrongKind: Error { package init() {} }

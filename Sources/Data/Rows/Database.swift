@@ -1,10 +1,10 @@
 /// One of the databases that clients choose with `SELECT`. All of them share the cluster's shards.
 ///
-/// The first database's keys are stored as they are. In any other one, a mark and the database's number follow the key. So a key belongs to
-/// the same shard in every database. Only what concerns all keys of a database has to know of the mark.
+/// Keys of database 0 are stored as they are. Keys of any other database get a suffix: a marker and the database's number. So a key belongs
+/// to the same shard in every database, and only code that handles a whole database has to know about the suffix.
 ///
-/// A key of the first database may itself end like that of another. It is escaped: the mark and a 0 are appended. So is a key that ends like an
-/// escaped one.
+/// A key of database 0 that happens to end with such a suffix is escaped, by appending the marker and a 0. So is a key that already looks
+/// escaped.
 package struct Database: Hashable, Sendable {
     package static let count = 16
     package static let first = Database(number: 0)
@@ -19,12 +19,12 @@ package struct Database: Hashable, Sendable {
         self.init(number: UInt8(number))
     }
 
-    /// No text ends like this: 0xFF is no part of UTF-8. SQLite's shell shows a text up to its first 0.
+    /// No text ends with this marker, since 0xFF is not valid in UTF-8. The leading 0 hides the suffix in SQLite's shell.
     private static let mark: [UInt8] = [0x00, 0xFF, 0x64, 0x62, 0xFF]
 
     private static let suffixCount: Int = mark.count + 1
 
-    /// The number after the mark, if the key's first `end` bytes end with both.
+    /// Returns the database number if the key's first `end` bytes end with the marker and a number.
     private static func markedNumber(of key: [UInt8], end: Int) -> UInt8? {
         guard end > 0, key[end - 1] < count, end >= suffixCount, key[(end - suffixCount)..<(end - 1)].elementsEqual(mark) else {
             return nil
@@ -32,7 +32,7 @@ package struct Database: Hashable, Sendable {
         return key[end - 1]
     }
 
-    /// Whether the bytes end with the mark of another database than the first, and any number of escapes.
+    /// Whether the key ends with the suffix of a database other than 0, followed by any number of escapes.
     private static func isMarked(_ key: [UInt8]) -> Bool {
         var end = key.count
         while let number = markedNumber(of: key, end: end) {
@@ -42,22 +42,22 @@ package struct Database: Hashable, Sendable {
         return false
     }
 
-    /// Whether a stored key is an escaped one of the first database.
+    /// Whether a stored key is an escaped key of database 0.
     package static func isEscaped(_ key: [UInt8]) -> Bool { key.last == 0 && isMarked(key) }
 
     /// The database to which a stored key belongs.
     package init(of key: [UInt8]) { self.init(number: Self.markedNumber(of: key, end: key.count) ?? 0) }
 
-    /// A client's key as it is stored.
+    /// Converts a client's key to its stored form.
     package func stored(_ name: [UInt8]) -> [UInt8] { number == 0 && !Self.isMarked(name) ? name : name + Self.mark + [number] }
 
-    /// A stored key as clients know it.
+    /// Converts a stored key back to the client's key.
     package static func name(of key: [UInt8]) -> [UInt8] { isMarked(key) ? Array(key.dropLast(suffixCount)) : key }
 }
 
-/// How many keys each database has, apart from the first one.
+/// The number of keys in each database except database 0.
 package struct OtherDatabases: Hashable, Sendable {
-    /// The first number is that of database 1. Empty as long as only the first database has been used.
+    /// Index 0 is database 1. Empty while only database 0 is in use.
     private var counts: [Int64] = []
 
     package init() {}
@@ -69,7 +69,7 @@ package struct OtherDatabases: Hashable, Sendable {
 
     package var total: Int64 { counts.reduce(0, &+) }
 
-    /// A key has come, or gone (-1).
+    /// Adds `change` to the count of the key's database: 1 for a new key, -1 for a removed one.
     package mutating func add(_ change: Int64, of key: [UInt8]) {
         let database = Database(of: key)
         guard database != .first else { return }
@@ -86,7 +86,7 @@ package struct OtherDatabases: Hashable, Sendable {
     }
 }
 
-/// The text form: `1:20 3:5`, the number of a database and that of its keys. Databases without keys are left out.
+/// The text form: `DATABASE:KEYS` pairs, as in `1:20 3:5`. Empty databases are left out.
 extension OtherDatabases: CustomStringConvertible {
     package var description: String {
         counts.enumerated().filter { $0.element != 0 }.map { "\($0.offset + 1):\($0.element)" }.joined(separator: " ")

@@ -1,9 +1,9 @@
-/// Converts eight decimal digits at once. They are the bytes of one word, with the first digit in the lowest byte. The row of a list has about
-/// 60 digits, and each command reads and writes them.
+/// Converts eight decimal digits at a time, as the bytes of one word with the first digit in the lowest byte. Speed matters: a list's row
+/// has about 60 digits, which each command parses and formats.
 enum EightDigits {
     private static let zeros: UInt64 = 0x3030_3030_3030_3030
 
-    /// Returns nil unless eight digits stand there.
+    /// Parses the eight bytes at `offset`. Returns nil unless all of them are digits.
     static func number(in text: UnsafeRawBufferPointer, at offset: Int) -> UInt64? {
         guard offset &+ 8 <= text.count else { return nil }
         let digits = UInt64(littleEndian: text.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) ^ zeros
@@ -13,7 +13,7 @@ enum EightDigits {
         return (halves &* 10_000 &+ halves >> 32) & 0xFFFF_FFFF
     }
 
-    /// Requires a number below 100 million. A multiplication and a shift divide all parts of a word, first by 100 and then by 10.
+    /// Formats a number below 100 million. One multiplication and shift divide all lanes of the word, first by 100 and then by 10.
     static func text(of number: UInt64) -> UInt64 {
         let halves: UInt64 = number / 10_000 | (number % 10_000) << 32
         let hundreds: UInt64 = (halves &* 10_486) >> 20 & 0x0000_007F_0000_007F

@@ -1,7 +1,7 @@
 import DecreeHashing
 import Glibc
 
-/// A row of a collection. Its subkey names it within the collection, and orders it there. The first byte of a subkey says what the row is.
+/// A row of a collection. The subkey identifies and orders it within the collection. The subkey's first byte is a tag for the kind of row.
 package struct Element: Hashable, Sendable {
     package let subkey: [UInt8]
     package let value: [UInt8]
@@ -21,7 +21,7 @@ package struct Element: Hashable, Sendable {
     }
 }
 
-/// The subkeys from `lower` on that are below `upper`, in their order or against it.
+/// The subkeys in `lower..<upper`, in ascending or descending order.
 package struct ElementRange: Hashable, Sendable {
     package var lower: [UInt8]
     package var upper: [UInt8]
@@ -51,21 +51,21 @@ package struct ElementRange: Hashable, Sendable {
         isReversed ? ElementRange(from: lower, to: subkey, isReversed: true) : ElementRange(from: subkey.appending(0), to: upper)
     }
 
-    /// The part up to a subkey and with it, in the range's direction.
+    /// The part of the range up to and including `subkey`, in the range's direction.
     package func through(_ subkey: [UInt8]) -> ElementRange {
         isReversed ? ElementRange(from: subkey, to: upper, isReversed: true) : ElementRange(from: lower, to: subkey.appending(0))
     }
 }
 
 extension [UInt8] {
-    /// Does what `==` does, which compares the bytes one by one.
+    /// Like `==`, but uses `memcmp` instead of comparing byte by byte.
     package func isSame(as other: [UInt8]) -> Bool { count == other.count && memcmp(self, other, count) == 0 }
 
     package func isSame(as other: UnsafeRawBufferPointer) -> Bool {
         count == other.count && other.baseAddress.map { memcmp(self, $0, count) == 0 } ?? true
     }
 
-    /// Does what `+ [byte]` does, with one allocation.
+    /// Like `+ [byte]`, but with one allocation.
     package func appending(_ byte: UInt8) -> [UInt8] {
         [UInt8](headCount: count + 1, []) { head in
             withUnsafeBytes { head.copyMemory(from: $0) }
@@ -73,7 +73,7 @@ extension [UInt8] {
         }
     }
 
-    /// By bytes, and a prefix comes first: SQLite's order of blobs.
+    /// Compares lexicographically, with a prefix first. This is SQLite's order of blobs.
     package func precedes(_ other: [UInt8]) -> Bool {
         withUnsafeBytes { left in
             other.withUnsafeBytes { right in
@@ -94,15 +94,15 @@ extension [UInt8] {
         }
     }
 
-    /// Of two keys, the one with the smaller number comes first. Missing bytes count as 0.
+    /// The first eight bytes as a big-endian number, padded with zeros. Of two keys, the one with the smaller number sorts first.
     var leadingNumber: UInt64 {
         count >= 8 ? orderedNumber() : reduce(0) { $0 << 8 | UInt64($1) } << (8 * UInt64(8 - count))
     }
 
-    /// Eight bytes, so that the order of the bytes is that of the numbers.
+    /// Encodes the number in eight big-endian bytes, which sort as the numbers do.
     package init(ordered number: UInt64) { self = Swift.withUnsafeBytes(of: number.bigEndian) { [UInt8]($0) } }
 
-    /// The same between a tag and further bytes, with one allocation.
+    /// Joins `tag`, the big-endian number and `rest`, with one allocation.
     package init(tag: UInt8, ordered number: UInt64, _ rest: [UInt8] = []) {
         self.init(headCount: 9, rest) { head in
             head[0] = tag
@@ -121,7 +121,8 @@ extension [UInt8] {
         }
     }
 
-    /// The bytes are joined on the stack: `init(unsafeUninitializedCapacity:)` looks up the array's type each time, which costs more than a copy.
+    /// Joins the bytes on the stack. `init(unsafeUninitializedCapacity:)` looks up the array's type on each call, which costs more than a
+    /// copy.
     @inline(__always) private init(headCount: Int, _ rest: [UInt8], _ writeHead: (UnsafeMutableRawBufferPointer) -> Void) {
         self = withUnsafeTemporaryAllocation(byteCount: headCount + rest.count, alignment: 8) { bytes in
             writeHead(bytes)
@@ -130,7 +131,7 @@ extension [UInt8] {
         }
     }
 
-    /// The number that `init(ordered:)` has written at `offset`; 0 where there are not enough bytes.
+    /// Decodes the number that `init(ordered:)` wrote at `offset`. Returns 0 if there are not enough bytes.
     package func orderedNumber(at offset: Int = 0) -> UInt64 {
         guard offset >= 0, offset + 8 <= count else { return 0 }
         return withUnsafeBytes { UInt64(bigEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) }

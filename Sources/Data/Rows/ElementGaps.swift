@@ -1,12 +1,13 @@
-/// Ranges at the ends of collections in which reads have found no element. Without them, each pop of a script or a transaction would pass
-/// all that the earlier ones have taken.
+/// Caches the ranges at the ends of collections in which reads found no element. Without it, each pop in a script or transaction would scan
+/// past all the elements that earlier pops removed.
 ///
-/// It makes no read of its own, which could cost a round trip. It is a class, since reads can't change their rows.
+/// It only records the results of other reads, since a read of its own could cost a round trip. It is a class because reads are
+/// non-mutating.
 final class ElementGaps {
-    /// By collection. Each has the start and the direction of the read that found it.
+    /// Keyed by collection id. Each gap has the start and direction of the read that found it.
     private var gaps: [UInt64: [ElementRange]] = [:]
 
-    /// Fewer removed elements are passed quickly.
+    /// Gaps are tracked only after this many removals. Fewer removed elements are cheap to skip.
     static let removalsMin: Int = 8
 
     func copy() -> ElementGaps {
@@ -25,7 +26,7 @@ final class ElementGaps {
         return range
     }
 
-    /// Only a read that starts at a bare tag counts, so a collection has few gaps.
+    /// Records that `range` is empty before `subkey`. Only reads that start at a one-byte tag count, so a collection has few gaps.
     func found(first subkey: [UInt8], in range: ElementRange, of collection: UInt64) {
         guard Self.start(of: range).count == 1 else { return }
         gaps[collection]?.removeAll { $0.isReversed == range.isReversed && Self.start(of: $0) == Self.start(of: range) }

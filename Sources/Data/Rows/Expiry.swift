@@ -1,7 +1,7 @@
 /// When a row expires, as it is stored.
 package enum Expiry: Hashable, Sendable {
     case never
-    /// As the row that is replaced; never if there was none.
+    /// Keeps the expiry of the replaced row. A new row never expires.
     case unchanged
     /// In milliseconds since 1970, by the log's time.
     case at(UInt64)
@@ -10,10 +10,10 @@ package enum Expiry: Hashable, Sendable {
 /// Whether a row has expired.
 package func isDue(_ expiresAt: UInt64?, at time: UInt64) -> Bool { expiresAt.map { $0 <= time } ?? false }
 
-/// The row of a hash whose fields have TTLs expires with its first field, so that the leader finds it. The details of the hash then hold that
-/// time, and the time at which the key itself expires (0: never).
+/// If a hash has fields with TTLs, its row's expiry is that of the earliest field, so that the leader finds it. The hash's `details` then
+/// hold that time and the key's own expiry (0 for never).
 extension RowContent {
-    /// What the row has of a key that expires at this time.
+    /// Returns the value and the expiry to store in the row, given the key's own expiry.
     package func row(expiresAt: UInt64?) -> (value: StringValue, expiresAt: UInt64?) {
         switch self {
         case .string(let value): return (value, expiresAt)
@@ -24,7 +24,7 @@ extension RowContent {
         }
     }
 
-    /// When the key itself expires, from what its row has.
+    /// Returns the key's own expiry, given the columns of its row.
     package static func keyExpiry(_ expiresAt: UInt64?, _ kind: Collection.Kind?, _ value: [UInt8]) -> UInt64? {
         kind == .hash ? RowTTL(expiresAt, kind, value)?.keyExpiresAt : expiresAt
     }

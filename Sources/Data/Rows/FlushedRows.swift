@@ -1,6 +1,6 @@
-/// The rows that running flushes have yet to delete. Their keys do not exist any more, like keys that have expired.
+/// The rows that running flushes have yet to delete. Their keys already count as absent, like expired keys.
 package struct FlushedRows: Hashable, Sendable {
-    /// For each database the id of its last flushed row. A key that is written again gets a higher id.
+    /// The id of each database's last flushed row. A key that is written again gets a higher id.
     private var lastIDs: [Database: UInt64] = [:]
 
     package init() {}

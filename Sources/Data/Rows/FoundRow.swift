@@ -1,4 +1,4 @@
-/// What a key holds, and until when.
+/// A key's content and expiry time.
 package struct FoundRow: Hashable, Sendable {
     package let content: RowContent
     /// In milliseconds since 1970.

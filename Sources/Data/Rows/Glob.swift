@@ -1,8 +1,8 @@
 /// A pattern of `SCAN` and `KEYS`, by Redis's rules, over bytes. `*` matches any bytes, `?` any byte, `[a-z]` a class, and `[^a-z]` the
 /// bytes outside it. `\` takes the next byte literally. A class without `]` extends to the end of the pattern.
 ///
-/// Every token except `*` takes exactly one byte, so only the latest `*` ever has to be retried. Matching takes at most pattern × key
-/// steps, for any pattern.
+/// Every token except `*` matches exactly one byte, so only the latest `*` needs backtracking. Matching takes at most pattern × key steps,
+/// for any pattern.
 package struct Glob: Hashable, Sendable {
     fileprivate enum Token: Hashable {
         case byte(UInt8)
@@ -31,7 +31,7 @@ package struct Glob: Hashable, Sendable {
 
     /// The bytes that every match begins with.
     package var literalPrefix: [UInt8] { Self.literalStart(of: tokens) }
-    /// The bytes that every match ends with, the last one first.
+    /// The bytes that every match ends with, in reverse order.
     package var reversedLiteralSuffix: [UInt8] { Self.literalStart(of: tokens.reversed()) }
 
     private static func literalStart(of tokens: [Token]) -> [UInt8] {
@@ -43,7 +43,7 @@ package struct Glob: Hashable, Sendable {
     package func matches(_ key: [UInt8]) -> Bool {
         var token = 0
         var position = 0
-        // The token after the latest `*`, and the end of the bytes that this `*` takes.
+        // Where to backtrack: the token after the latest `*`, and the end of the bytes that this `*` matches.
         var retry: (token: Int, position: Int)?
         while position < key.count {
             if token < tokens.count, tokens[token] == .anyBytes {
@@ -63,7 +63,7 @@ package struct Glob: Hashable, Sendable {
         return tokens[token...].allSatisfy { $0 == .anyBytes }
     }
 
-    /// Parses the rest of a class, up to and including its `]`. The `[` has been taken already.
+    /// Parses a character class whose `[` is already consumed, up to and including its `]`.
     private static func takeClass(from rest: inout ArraySlice<UInt8>) -> ByteSet {
         var members = ByteSet()
         let isNegated = rest.first == UInt8(ascii: "^")

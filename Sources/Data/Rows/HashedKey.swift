@@ -10,7 +10,8 @@ package struct HashedKey: CheaplyHashed, Sendable {
     private static let seed: UInt64 = hasFixedSeed.load(ordering: .relaxed) ? 1 : .random(in: 0 ... .max)
     private static let hasFixedSeed = Atomic<Bool>(false)
 
-    /// The hash decides which rows a cache evicts, and a simulation has to repeat. Has no effect once the process has hashed a key.
+    /// Fixes the seed, so that simulations are repeatable: the hash decides which rows a cache evicts. Has no effect once the process has
+    /// hashed a key.
     package static func fixSeed() { hasFixedSeed.store(true, ordering: .relaxed) }
 
     package init(_ bytes: [UInt8]) {
@@ -19,7 +20,7 @@ package struct HashedKey: CheaplyHashed, Sendable {
 
     package static func hash(of key: UnsafeRawBufferPointer) -> UInt32 { UInt32(truncatingIfNeeded: Checksum.of(key, seed: seed)) }
 
-    /// The same key always has to come with the same hash.
+    /// Takes a precomputed hash. Equal keys must always have equal hashes.
     package init(_ bytes: [UInt8], hash: UInt32) {
         self.bytes = bytes
         self.hash = hash

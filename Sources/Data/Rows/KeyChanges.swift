@@ -1,13 +1,13 @@
-/// What an applied command has changed, for clients that want to be told.
+/// What an applied command changed. It is used to notify clients.
 package struct KeyChanges: Hashable, Sendable {
     package let changes: [KeyChange]
-    /// All keys have been deleted. The changes are those since.
+    /// Whether all keys were deleted. If so, `changes` has only the changes after that.
     package let isFlushed: Bool
-    /// Only this node needs to know of them.
+    /// The changed elements. They are used only on this node, and are not encoded.
     package let elements: [ElementChange]
     package let cause: Cause
 
-    /// The command that has made the changes. It is no part of their value, and does not travel.
+    /// The command that made the changes. It is ignored by equality and hashing, and is not encoded.
     package struct Cause: Hashable, Sendable {
         package let command: (any Hashable & Sendable)?
 
@@ -27,7 +27,7 @@ package struct KeyChanges: Hashable, Sendable {
 
 package struct KeyChange: Hashable, Sendable {
     package let key: [UInt8]
-    /// What happened to the key, in its order.
+    /// What happened to the key, oldest first.
     package let events: [KeyEvent]
 
     package init(key: [UInt8], events: [KeyEvent]) {
@@ -50,7 +50,7 @@ package struct ElementChange: Hashable, Sendable {
 /// An event of Redis's keyspace notifications.
 package struct KeyEvent: Hashable, Sendable {
     package let name: String
-    /// The letter by which clients choose the event.
+    /// The letter of the event's class, by which clients select events.
     package let letter: Character
 
     package init(_ name: String, _ letter: Character) {
@@ -72,8 +72,9 @@ package struct KeyEvent: Hashable, Sendable {
 
 /// The byte form in which one node tells another which keys have changed:
 ///
-///     whether all keys were deleted before u8, count of keys; each: a count of bytes and the key, count of events, and each event's letter u8 and
-///     name
+/// - `isFlushed` u8, then the count of keys
+/// - for each key: its length and bytes, then the count of events
+/// - for each event: its letter u8 and its name
 extension KeyChanges: ByteForm {
     package var byteCount: Int { 32 * changes.count + 8 }
 

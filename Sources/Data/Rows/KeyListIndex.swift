@@ -1,4 +1,5 @@
-/// Finds keys in a list that only grows. Most transactions and scripts use so few keys that comparing is cheaper than hashing.
+/// An index for an append-only list of keys. Short lists are searched linearly: most transactions and scripts use so few keys that
+/// comparing is cheaper than hashing.
 package struct KeyListIndex: Sendable {
     private static let unindexedMax: Int = 8
 

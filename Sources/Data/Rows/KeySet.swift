@@ -1,4 +1,4 @@
-/// A set of keys. It hashes each key once, where `Set<Key>` hashes byte by byte, and again whenever it grows.
+/// A set of keys that hashes each key once. `Set<Key>` hashes byte by byte, and rehashes whenever it grows.
 package struct KeySet: Hashable, Sendable {
     private var keys: Set<HashedKey> = []
 
@@ -25,7 +25,7 @@ extension KeySet: ExpressibleByArrayLiteral {
     package init(arrayLiteral keys: Key...) { self.init(keys) }
 }
 
-/// The keys come in no order.
+/// Iterates in no particular order.
 extension KeySet: Sequence {
     package struct Iterator: IteratorProtocol {
         fileprivate var base: Set<HashedKey>.Iterator

@@ -1,6 +1,6 @@
 /// Collects the keys that begin with a prefix, as long as one page of a scan can hold them all.
 ///
-/// A scan's cursor is a row id, so a walk in the order of keys can't be continued by a second page. It answers everything or nothing.
+/// A scan's cursor is a row id, so a second page can't resume a walk in key order. The result is therefore all matches, or nil.
 package struct KeysWithPrefix {
     // These limits decide the outcome of a scan within a log entry, so they are part of the log's format.
     package static let countMax: Int = 65_536
@@ -12,7 +12,7 @@ package struct KeysWithPrefix {
 
     package init(limit: Int) { self.limit = limit }
 
-    /// The count with which `KEYS` asks for its pages. It is large if the first page may find all matches by their prefix.
+    /// The page size that `KEYS` requests. It is large if the pattern has a literal prefix, since the first page may then find all matches.
     package static func pageCount(forPattern pattern: Bytes?) -> Int {
         pattern.map { Glob($0).literalPrefix.isEmpty } == false ? countMax : 1000
     }
@@ -24,6 +24,6 @@ package struct KeysWithPrefix {
 
     package var isOverLimit: Bool { keysByID.count > limit || byteCount > Self.bytesMax }
 
-    /// The keys, ascending by id. Nil if they are too many or too long.
+    /// The keys in ascending order of id. Nil if they exceed the limit on count or bytes.
     package var keys: [Key]? { isOverLimit ? nil : keysByID.sorted { $0.key < $1.key }.map(\.value) }
 }

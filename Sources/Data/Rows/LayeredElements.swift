@@ -5,7 +5,7 @@ package struct LayeredElements {
 
     package init(_ layers: [SortedMap]) { self.layers = layers }
 
-    /// The first elements of the range. `base` reads the base, at most as many as it is told.
+    /// Returns the first `limit` elements of the range. `base` reads up to a given number of elements from the base.
     package func elements(
         in range: ElementRange, limit: Int, base: (ElementRange, Int) throws -> [Element]
     ) rethrows -> [Element] {
@@ -16,19 +16,20 @@ package struct LayeredElements {
         var pageLimit = limit
         while true {
             let page = try base(rest, pageLimit)
-            // After a full page the base may have more, after its last element.
+            // A full page means that the base may have more elements.
             let isLast = page.count < pageLimit
             let covered = isLast ? rest : rest.through(page[page.count - 1].subkey)
             merge(page, in: covered, limit: limit, into: &found)
             if isLast || found.count >= limit { return found }
             rest = rest.following(page[page.count - 1].subkey)
             if rest.isEmpty { return found }
-            // Many elements of the base may have gone.
+            // The layers may have deleted many elements of the base, so read larger pages.
             pageLimit = max(pageLimit, min(2 * pageLimit, 1024))
         }
     }
 
-    /// A layer, by its index, and the next entry that it has in the range. Entries are compared where they stand: copying them costs more than all the rest.
+    /// A layer's index, and a cursor at its next entry in the range. Entries are compared in place, since copying them would cost more than
+    /// the rest of the merge.
     private struct Source {
         let layer: Int
         var cursor: SortedMap.Cursor
@@ -46,7 +47,7 @@ package struct LayeredElements {
                 found.append(contentsOf: rest.prefix(limit - found.count))
                 return
             }
-            // Of equal keys the newest counts, which comes first.
+            // Find the layer with the next key. On a tie the newest layer wins, which is the first one.
             var next = 0
             for index in sources.indices.dropFirst() where comes(sources[index], before: sources[next], range) { next = index }
             let key = layers[sources[next].layer].key(at: sources[next].cursor)

@@ -3,7 +3,7 @@ package struct MemoryRows: Rows, Sendable {
     package struct Row: Hashable, Sendable {
         package let id: UInt64
         package let key: [UInt8]
-        /// Of a collection, its bytes.
+        /// The string, or a collection's encoded metadata.
         package var value: [UInt8]
         package var kind: Collection.Kind?
         package let createdSlot: UInt64
@@ -149,7 +149,7 @@ extension MemoryRows {
         return found
     }
 
-    /// With the numbers of their collections.
+    /// All elements, each with the id of its collection.
     package var allElements: [(collection: UInt64, element: Element)] {
         elements.flatMap { collection, elements in
             elements.entries.compactMap { entry in entry.value.map { (collection, Element(subkey: entry.key, value: $0)) } }

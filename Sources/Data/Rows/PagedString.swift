@@ -1,8 +1,8 @@
 import DecreeHashing
 
-/// A long string in pages. Copies share their pages, so a change copies one page and two short lists, even if the string is shared.
+/// A long string, split into copy-on-write pages. Changing a shared string copies only one page and two short arrays.
 package struct PagedString: Sendable {
-    /// What a string had where a later one differs.
+    /// The blocks of a string that a later version changed, from which the earlier version can be restored.
     package struct Undo: Sendable {
         fileprivate let count: Int
         fileprivate var offsets: [Int] = []
@@ -25,13 +25,13 @@ package struct PagedString: Sendable {
     /// A multiple of `blockBytes`.
     private static let pageBytes: Int = 4096
     private static let groupPages: Int = 64
-    /// The unit of the digest, and so part of the log's format.
+    /// The digest is computed per block, so this size is part of the log's format.
     private static let blockBytes: Int = 128
 
     /// All groups and pages but the last are full.
     private var groups: [[Bytes]] = []
     package private(set) var count: Int = 0
-    /// `StringValue.digest`, which each change keeps current.
+    /// The value of `StringValue.digest`, updated on each write.
     private(set) var digest: UInt64 = 0
 
     init(_ bytes: Bytes) { write(bytes, at: 0) }
@@ -51,7 +51,7 @@ package struct PagedString: Sendable {
         return (number * Self.pageBytes, groups[number / Self.groupPages][number % Self.groupPages])
     }
 
-    /// The same as `Checksum.of` for all bytes.
+    /// Returns what `Checksum.of` would for the whole string.
     package func checksum(seed: UInt64) -> UInt64 {
         var sum: (state: UInt64, tail: UInt64) = (Checksum.begin(seed: seed), 0)
         for page in groups.joined() { sum = page.withUnsafeBytes { Checksum.words(of: $0, sum.state) } }
@@ -70,7 +70,7 @@ package struct PagedString: Sendable {
         count = max(count, offset + bytes.count)
     }
 
-    /// It skips the pages that both strings share.
+    /// Returns what is needed to restore this string from `later`. Pages that both strings share are skipped.
     package func undo(from later: PagedString) -> Undo {
         var undo = Undo(count: count)
         for (group, pages) in groups.enumerated() {
@@ -93,7 +93,7 @@ package struct PagedString: Sendable {
         let first: Int = start / Self.blockBytes * Self.blockBytes
         let blocks: Range<Int> = first..<(end + Self.blockBytes - 1) / Self.blockBytes * Self.blockBytes
         digest &-= Self.digest(of: page[blocks.clamped(to: page.indices)], at: number * Self.pageBytes + first)
-        // An array that grows by itself may take twice the room.
+        // Left to grow by itself, the array could allocate twice the page size.
         page.reserveCapacity(Self.pageBytes)
         page.replaceSubrange(start..<min(end, page.count), with: part)
         digest &+= Self.digest(of: page[blocks.clamped(to: page.indices)], at: number * Self.pageBytes + first)
@@ -111,7 +111,7 @@ package struct PagedString: Sendable {
         }
     }
 
-    /// False for a short block.
+    /// Whether both buffers have the same full block at `start`. A short block never counts as the same.
     private static func haveSameBlock(_ one: UnsafeRawBufferPointer, _ other: UnsafeRawBufferPointer, at start: Int) -> Bool {
         start + blockBytes <= min(one.count, other.count)
             && stride(from: start, to: start + blockBytes, by: 8).allSatisfy {

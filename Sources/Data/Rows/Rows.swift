@@ -2,40 +2,41 @@ package typealias Bytes = [UInt8]
 /// A key as it is stored: see `Database`.
 package typealias Key = [UInt8]
 
-/// The most rows or elements that one page of a scan looks at, whatever count the client asks for.
+/// The maximum number of rows or elements that one page of a scan examines, whatever count the client asks for.
 package let scanCountMax: Int = 4096
 
-/// Gets bytes that are valid only during the call, and returns whether it wants the next element.
+/// Receives an element's bytes, which are valid only during the call. Returns true to continue with the next element.
 package typealias InPlaceElementVisitor = (_ subkey: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool
 
 /// The keys and values of one shard, as queries see them.
 ///
-/// A key whose time has come does not exist any more, though its row stays until `remove` is called for it.
+/// An expired key counts as absent, although its row stays until `remove` is called for it.
 package protocol ReadableRows {
-    /// The log's time, in milliseconds since 1970. It goes back only together with all expiry times (`ClockReset`).
+    /// The log's time, in milliseconds since 1970. It moves back only in a `ClockReset`, together with all expiry times.
     var time: UInt64 { get }
-    /// Throws `WrongKind` if the key has a collection.
+    /// Returns the key's string, or nil if the key does not exist. Throws `WrongKind` if the key holds a collection.
     func value(of key: [UInt8]) throws -> [UInt8]?
-    /// The value without a copy of its pages. The caller looks at no more than `byteCount` of its bytes, and budgets count only those.
+    /// Like `value`, but does not copy a paged string. The caller reads at most `byteCount` of its bytes, and only those count against
+    /// budgets.
     func string(of key: Key, reading byteCount: Int) throws -> StringValue?
     /// The length of the value in bytes; nil if the key does not exist. Throws `WrongKind` if the key has a collection.
     func length(of key: [UInt8]) throws -> Int?
     /// Nil if the key does not exist.
     func state(of key: [UInt8]) throws -> KeyState?
-    /// Returns what `state` and `content` do together, which takes a table only one look-up. `byteCount` is as for `string`.
+    /// Combines `state` and `content`, so that a table needs only one lookup. `byteCount` is as for `string`.
     func found(at key: Key, reading byteCount: Int) throws -> FoundRow?
     /// The keys of rows with ids above `id`, ascending by id. These may include keys that have expired and are not removed yet.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])]
-    /// The same for the rows of one database. A table has an index of them, except for the first database.
+    /// Like `keys(after:limit:)`, for one database. A table has an index for this, except for database 0.
     func keys(in database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)]
     /// The keys of all rows that begin with `prefix`, in any database, ascending by id. Nil if they exceed `limit` or the size that
     /// `KeysWithPrefix` allows. A table finds them in its index of keys.
     func keys(withPrefix prefix: Bytes, limit: Int) throws -> [Key]?
-    /// Includes keys that have expired and are not removed yet.
+    /// The number of keys, including expired ones that are not removed yet.
     var count: UInt64 { get }
-    /// The same by database.
+    /// Like `count`, for each database except database 0.
     var others: OtherDatabases { get }
-    /// Only whole tables keep these counts. Staged changes do not count, and rows that can't list their keys return none.
+    /// Only whole tables keep these counts. Staged changes are not included, and rows that can't list their keys return zeros.
     var ttlCounts: TTLCounts { get }
     /// The largest id ever assigned. It never decreases, so that ids are the same on every replica.
     var largestID: UInt64 { get }
@@ -45,53 +46,58 @@ package protocol ReadableRows {
     func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]?
     /// The first elements of the range, at most `limit`.
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
-    /// Announces a read of at least so many elements. Rows that would abandon it half way throw `TooMuchWork` at once.
+    /// Announces a read of at least `elementCount` elements. Throws `TooMuchWork` up front if the read would be abandoned halfway.
     func expectToRead(elementCount: UInt64) throws(TooMuchWork)
-    /// Passes the subkey and the value of each element of the range to `body`, without a copy, until it returns false. `body` must not read
-    /// the rows. Returns false, and has passed nothing, if these rows can't do that: the caller then uses `elements`.
+    /// Passes each element of the range to `body` without copying it, until `body` returns false. `body` must not read the rows. Returns
+    /// false, without calling `body`, if these rows do not support this. The caller then uses `elements`.
     func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool
-    /// The first element of a range in an index that each write to the collection searches. A table caches such ranges.
+    /// Returns the first element of a range in a collection's index. Each write to the collection searches the index, so a table caches
+    /// such ranges.
     func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element?
-    /// Whether a `WorkLimit` may count the calls. Then the calls that a write makes are part of the log's format, and it must not save any.
+    /// Whether a `WorkLimit` may be counting the calls. If so, the calls that a write makes are part of the log's format, and it must not
+    /// skip any.
     var countsWork: Bool { get }
-    /// The number of the next collection that is made.
+    /// The id that the next new collection gets.
     var nextCollection: UInt64 { get }
-    /// False only if none of these keys has had a row with an id above `id`. Replicas may answer differently, so no write may ask.
+    /// Returns false only if none of these keys has had a row with an id above `id`. The result may differ between replicas, so writes must
+    /// not call this.
     func mayHaveMade(_ keys: [Key], after id: UInt64) -> Bool
 }
 
-/// The same rows, as the state machine changes them. A node keeps them in SQLite, and the reference table in memory.
+/// The rows of a shard, as the state machine changes them. A node keeps them in SQLite, and the reference table in memory.
 package protocol Rows: ReadableRows {
     mutating func advance(to time: UInt64)
-    /// No key counts as expired until the next `advance`, which has to follow within the same command.
+    /// Clears the time, so that no key counts as expired until the next `advance`. That call must follow within the same command.
     mutating func forgetTime()
     /// If the key exists, replaces its value, expiry and modified slot; the row keeps its id and created slot. Otherwise inserts a row with
     /// the id `largestID + 1`.
     mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws
-    /// Writes a value that `string` has returned, changed or not, and keeps its pages.
+    /// Writes back a value from `string`, changed or not, and keeps its pages.
     mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws
-    /// False if the key did not exist. A collection goes with its elements, at a cost that does not grow with their number.
+    /// Removes the key, and returns whether it existed. A collection's elements are removed too, at a cost that does not grow with their
+    /// number.
     mutating func remove(_ key: [UInt8]) throws -> Bool
-    /// Removes all rows at once, however many there are.
+    /// Removes all rows in one operation, however many there are.
     mutating func removeAll()
-    /// Removes the rows of one database. Unless it `usesIndex`, it reads the keys of all databases, which counts as work.
+    /// Removes the rows of one database. Without `usesIndex` it scans the keys of all databases, which counts as work.
     mutating func removeAll(in database: Database, usesIndex: Bool) throws
-    /// These rows count as expired, in place of those of the last call.
+    /// Treats these rows as expired. Replaces the set from the previous call.
     mutating func hide(_ flushed: FlushedRows)
 
-    /// Writes a collection's row as the other `put` does. If the key exists, it has this collection already.
+    /// Writes a collection's row, like the `put` for strings. If the key exists, it must already hold this collection.
     mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws
     mutating func putElement(_ value: [UInt8], at subkey: [UInt8], of collection: UInt64) throws
     mutating func removeElement(at subkey: [UInt8], of collection: UInt64) throws
-    /// Removes a collection's row, and leaves its elements for another key.
+    /// Removes a collection's row but keeps its elements, so that another key can take them over.
     mutating func release(_ key: [UInt8]) throws
     /// Removes the elements of a collection whose row has been released.
     mutating func removeElements(of collection: Collection)
-    /// Takes the number for a collection that gets its key only later.
+    /// Reserves the id for a collection whose key is written later.
     mutating func reserveCollection() -> UInt64
-    /// A write has removed expired fields, or a key that got a time in the past. A table itself notices the removal of an expired row.
+    /// Records that a write removed expired fields, or a key whose expiry it set in the past. A table counts removed expired rows by
+    /// itself.
     mutating func note(expired: ExpiredCounts)
-    /// Whether a tool replays a log on these rows, and wants to look at them before each write.
+    /// Whether a tool is replaying a log on these rows, and wants to inspect them before each write.
     var isTraced: Bool { get }
 }
 
@@ -118,7 +124,7 @@ extension Rows {
         if size > 0 { try removeEach(in: database, usesIndex: usesIndex) }
     }
 
-    /// Writes or removes an element, and keeps the collection's hash right. The caller has to write the collection's row.
+    /// Writes an element, or removes it if `value` is nil, and updates the collection's hash. The caller must write the collection's row.
     package mutating func change(_ subkey: Bytes, to value: Bytes?, in collection: inout Collection) throws {
         let old: Bytes? = try element(at: subkey, of: collection.id)
         collection.hash &-= old.map { Element.checksum(subkey, $0) } ?? 0
@@ -153,7 +159,7 @@ extension ReadableRows {
         try searchAllRows(for: database, after: id, limit: limit)
     }
 
-    /// Does what `keys(in:after:limit:)` does, without an index.
+    /// Like `keys(in:after:limit:)`, but without an index.
     package func searchAllRows(for database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
         var found: [(id: UInt64, key: Key)] = []
         var position: UInt64 = id
@@ -197,7 +203,7 @@ extension ReadableRows {
         database == .first ? count &- UInt64(bitPattern: others.total) : UInt64(bitPattern: others[database])
     }
 
-    /// `state` is that of the key. `byteCount` is as for `string`.
+    /// Returns the content of a key whose `state` is already known. `byteCount` is as for `string`.
     package func content(of key: [UInt8], _ state: KeyState?, reading byteCount: Int = .max) throws -> RowContent? {
         guard let state else { return nil }
         return try state.kind == nil ? string(of: key, reading: byteCount).map { .string($0) } : collection(of: key).map { .collection($0) }

@@ -4,7 +4,7 @@ package struct Score: Hashable, Sendable {
 
     package init(_ number: Double) { self.number = number }
 
-    /// An operand holds a score's bits. NaN can't be ordered, and counts as 0.
+    /// Decodes a command's operand, which holds the score's bit pattern. NaN can't be ordered, and becomes 0.
     package init(operand: Int64) {
         let number = Double(bitPattern: UInt64(bitPattern: operand))
         self.number = number.isNaN ? 0 : number
@@ -12,12 +12,12 @@ package struct Score: Hashable, Sendable {
 
     package var operand: Int64 { Int64(bitPattern: number.bitPattern) }
 
-    /// The value of a member's element.
+    /// The score as it is stored in the value of a member's element.
     package var bytes: [UInt8] { [UInt8](ordered: number.bitPattern) }
 
     package init(bytes: [UInt8]) { number = Double(bitPattern: bytes.orderedNumber()) }
 
-    /// A number that sorts as the score does. Both zeros have the same one.
+    /// An integer that sorts as the score does. 0 and -0 map to the same integer.
     package var order: UInt64 {
         let bits = (number == 0 ? 0 : number).bitPattern
         return bits >> 63 == 1 ? ~bits : bits | 1 << 63
@@ -25,9 +25,9 @@ package struct Score: Hashable, Sendable {
 
     package init(order: UInt64) { number = Double(bitPattern: order >> 63 == 1 ? order ^ 1 << 63 : ~order) }
 
-    /// The shortest digits that stand for this score and no other, in Redis's form.
+    /// The shortest decimal text that parses back to this score, formatted as Redis does.
     package var text: [UInt8] {
-        // Most scores are whole and not negative, and need no `String`.
+        // Most scores are non-negative integers, which need no `String`.
         guard number.sign == .plus, number < 0x1p63, let whole = UInt64(exactly: number) else { return [UInt8](description.utf8) }
         return [UInt8](numberCount: 1, quoting: nil, followedBy: nil) { _ in whole }
     }
@@ -50,7 +50,7 @@ extension Score: CustomStringConvertible {
         return "\(sign)\(digits.prefix(1))\(rest.isEmpty ? "" : ".")\(rest)e\(exponent < 0 ? "-" : "+")\(abs(exponent))"
     }
 
-    /// The shortest digits, without zeros at the ends, and the power of ten of the last one.
+    /// Returns the shortest digits, without leading or trailing zeros, and the power of ten of the last digit.
     private static func decimal(_ number: Double) -> (digits: String, power: Int) {
         let parts = "\(number)".split(separator: "e")
         var power = parts.count > 1 ? Int(parts[1]) ?? 0 : 0

@@ -1,18 +1,19 @@
-/// Elements by place, in the order of the places. They stand in blocks, so that a change moves only a few of them.
+/// A sorted map from subkeys to element values. Entries are stored in blocks, so that an insertion or removal moves only a few of them.
 ///
 /// It is not generic: other modules call it for each element, and would call a generic one unspecialized.
 package struct SortedMap: Sendable {
-    /// Nil is an element that has gone.
+    /// Nil is a tombstone, which marks a deleted element.
     package typealias Value = [UInt8]?
     package typealias Entry = (key: [UInt8], value: Value)
 
-    /// Where an entry stands, until the next change.
+    /// An entry's position. It is valid until the map changes.
     package struct Position: Hashable {
         fileprivate var block: Int
         fileprivate var offset: Int
     }
 
-    /// The numbers that the keys begin with stand side by side. Most keys differ in them, and a search reads few of the others.
+    /// A sorted run of entries. `starts` stores each key's `leadingNumber` contiguously. Most keys differ in it, so a search reads few full
+    /// keys.
     fileprivate struct Block: Sendable {
         private(set) var entries: [Entry]
         private(set) var starts: [UInt64]
@@ -22,7 +23,7 @@ package struct SortedMap: Sendable {
             self.starts = starts
         }
 
-        /// Most maps belong to one transaction, and get a few entries.
+        /// Reserves little capacity: most maps belong to one transaction, and get only a few entries.
         init(_ first: Entry) {
             self.init([], starts: [])
             entries.reserveCapacity(2)
@@ -47,7 +48,7 @@ package struct SortedMap: Sendable {
         mutating func removeRest(from offset: Int) -> Block {
             let restStarts: [UInt64] = Array(starts[offset...])
             starts.removeLast(restStarts.count)
-            // The entries move. A copy would retain each key and value, and few of those are in the processor's cache.
+            // Move the entries. Copying would retain each key and value, and few of those are in the CPU cache.
             var rest: [Entry] = []
             rest.reserveCapacity(restStarts.count)
             while entries.count > offset { rest.append(entries.removeLast()) }
@@ -57,12 +58,12 @@ package struct SortedMap: Sendable {
     }
 
     private var blocks: [Block] = []
-    /// What the last key of each block begins with. The last block needs none, so a small map allocates nothing here.
+    /// The `leadingNumber` of each block's last key. The last block needs none, so a small map allocates nothing here.
     private var ends: [UInt64] = []
     package private(set) var count = 0
-    /// How many of the entries have gone.
+    /// The number of tombstones.
     package private(set) var goneCount: Int = 0
-    /// Of all keys and values.
+    /// The total size of all keys and values.
     package private(set) var byteCount: Int = 0
 
     private static var blockMax: Int { 128 }
@@ -74,7 +75,7 @@ package struct SortedMap: Sendable {
         return entry.value
     }
 
-    /// Nil if another key stands there. Its number mostly tells, so that its bytes need not be fetched from memory.
+    /// Returns the entry at `position` if it has this key. Comparing `leadingNumber` first usually avoids loading another key's bytes.
     private func entry(of key: [UInt8], at position: Position) -> Entry? {
         guard position.block < blocks.count, start(at: position) == key.leadingNumber else { return nil }
         let entry: Entry = blocks[position.block].entries[position.offset]
@@ -126,7 +127,7 @@ package struct SortedMap: Sendable {
         if entry.value == nil { goneCount += sign }
     }
 
-    /// Keys often come in their order. Then the full block stays full, and the next one begins with the new key.
+    /// Splits a full block in half. Keys often arrive in order, so if the new key is the last one, only it moves to the new block.
     private mutating func split(_ block: Int, at offset: Int) {
         let count = blocks[block].entries.count
         blocks.insert(blocks[block].removeRest(from: offset == count - 1 ? offset : count / 2), at: block + 1)
@@ -149,7 +150,7 @@ package struct SortedMap: Sendable {
         return offset < blocks[block].starts.count ? Position(block: block, offset: offset) : Position(block: block + 1, offset: 0)
     }
 
-    /// `isBelow` decides between equal numbers.
+    /// Binary search. `isBelow` breaks ties between equal numbers.
     private static func firstIndex(in numbers: [UInt64], notBelow number: UInt64, isBelow: (Int) -> Bool) -> Int {
         var low = 0
         var high = numbers.count
@@ -179,12 +180,12 @@ package struct SortedMap: Sendable {
         return Position(block: position.block - 1, offset: position.block > 0 ? blocks[position.block - 1].entries.count - 1 : 0)
     }
 
-    /// Goes through the entries of a range, in its direction.
+    /// Iterates over the entries of a range, in the range's direction.
     struct Cursor {
         fileprivate(set) var position: Position
-        /// Where the last entry stands.
+        /// The position of the final entry to visit.
         fileprivate let last: Position
-        /// What the present key begins with.
+        /// The `leadingNumber` of the current key.
         fileprivate(set) var start: UInt64
     }
 
@@ -202,7 +203,7 @@ package struct SortedMap: Sendable {
     func key(at cursor: Cursor) -> [UInt8] { blocks[cursor.position.block].entries[cursor.position.offset].key }
     func value(at cursor: Cursor) -> Value { blocks[cursor.position.block].entries[cursor.position.offset].value }
 
-    /// False at the end.
+    /// Moves to the next entry. Returns false if there is none.
     func advance(_ cursor: inout Cursor, isReversed: Bool) -> Bool {
         guard cursor.position != cursor.last else { return false }
         cursor.position = isReversed ? before(cursor.position) : after(cursor.position)
@@ -210,7 +211,7 @@ package struct SortedMap: Sendable {
         return true
     }
 
-    /// The first elements of the range, at most `limit`. It passes those that have gone.
+    /// Returns the first `limit` elements of the range, skipping tombstones.
     package func elements(in range: ElementRange, limit: Int) -> [Element] {
         guard limit > 0, var cursor = cursor(in: range) else { return [] }
         var found: [Element] = []
@@ -221,7 +222,7 @@ package struct SortedMap: Sendable {
         return found
     }
 
-    /// In order.
+    /// All entries, in key order.
     package var entries: Entries { Entries(map: self) }
 
     package struct Entries: Sequence, IteratorProtocol {

@@ -1,24 +1,24 @@
-/// What `StagedRows` has changed, without the rows below. While a copy of a table's rows is alive, the first write to the table copies
-/// everything that it holds in memory. So a commit needs the changes alone.
+/// The changes of a `StagedRows`, without its base. A commit must hold only these: while a copy of a table's rows is alive, the first write
+/// to the table copies everything that the table holds in memory.
 package struct StagedChanges: Sendable {
     struct Change {
         let key: Key
         /// Nil if the key does not exist any more.
         var row: (content: RowContent, state: KeyState)?
-        /// The key had a row, which goes also if the key is written again.
+        /// Whether the key's old row must be removed, even if the key is written again.
         var replaces: Bool
     }
 
-    /// Collections that are made here have numbers from this one on, until `commit`.
+    /// New collections get temporary ids from this one up. `commit` assigns their real ids.
     static let firstMade: UInt64 = 1 << 62
 
-    /// In the order of the keys' first changes. So every replica makes the changes in the same order.
+    /// Ordered by each key's first change, so that every replica commits the changes in the same order.
     private(set) var rows: [Change] = []
     private var indexes = KeyListIndex()
     var elements: [UInt64: SortedMap] = [:]
-    /// Collections of the base that go with their elements.
+    /// Collections of the base whose elements must be removed.
     var removed: [Collection] = []
-    /// All rows of the base are gone.
+    /// Whether all rows of the base are removed.
     var isCleared: Bool = false
     var expired = ExpiredCounts()
 
@@ -40,7 +40,7 @@ package struct StagedChanges: Sendable {
         if !expired.isEmpty { table.note(expired: expired) }
         for change in rows {
             if change.replaces {
-                // A renamed collection is at another key, so elements are removed apart from their row.
+                // Remove only the row of a collection: after a rename, its elements belong to another key. They are removed separately.
                 if try table.state(of: change.key)?.kind == nil { _ = try table.remove(change.key) } else { try table.release(change.key) }
             }
             if let row = change.row { try write(row, at: change.key, to: &table, slot) }
@@ -56,7 +56,7 @@ package struct StagedChanges: Sendable {
         }
         let changed = elements[collection.id] ?? SortedMap()
         if collection.id >= Self.firstMade {
-            // An expired row of the key has to go first, since it would take the number.
+            // Remove any expired row of the key first, since that row would take the new id.
             _ = try table.remove(key)
             collection.id = table.nextCollection
         }

@@ -1,4 +1,4 @@
-/// Changes that are not written to the rows yet. Reads through this value see them.
+/// Uncommitted changes on top of other rows, the *base*. Reads through this value see the changes.
 ///
 /// It is not generic: other modules call it for each row, and would call a generic one unspecialized.
 package struct StagedRows: Rows {
@@ -6,24 +6,24 @@ package struct StagedRows: Rows {
     private let limit: WorkLimit?
     package private(set) var changes = StagedChanges()
     private var madeCount: UInt64 = 0
-    /// How many more keys there are after the changes. Without those that were there before `removeAll`.
+    /// The net number of keys that the changes add. After `removeAll`, it counts from zero.
     private var addedCount: Int64 = 0
-    /// The same by database.
+    /// Like `addedCount`, for each database except database 0.
     private var addedOthers = OtherDatabases()
-    /// Copies of these rows share it until one of them changes an element.
+    /// Copy-on-write: copies of this value share it until one of them changes an element.
     private var gaps: ElementGaps?
     private var removalCount: Int = 0
 
-    /// `time` is the one that commands see. It may be earlier than that of `base`, if nothing that they read has expired in between.
+    /// `time` is the time that commands see. It may be earlier than the base's, provided that nothing they read expired in between.
     package init(over base: any ReadableRows, at time: UInt64? = nil, limit: WorkLimit? = nil) {
         self.base = base
         self.limit = limit
         self.time = time ?? base.time
     }
 
-    /// A command across shards goes by the time of its key's shard.
+    /// Mutable, since a cross-shard command uses the time of its key's shard.
     package var time: UInt64
-    /// All rows of `base` are gone.
+    /// Whether all rows of `base` are removed.
     package var isCleared: Bool { changes.isCleared }
     package var count: UInt64 { UInt64(clamping: (isCleared ? 0 : Int64(clamping: base.count)) + addedCount) }
     package var others: OtherDatabases { isCleared ? addedOthers : base.others + addedOthers }
@@ -31,10 +31,10 @@ package struct StagedRows: Rows {
     package var largestID: UInt64 { base.largestID }
     package var countsWork: Bool { limit != nil || base.countsWork }
 
-    /// The log's time is that of the whole transaction.
+    /// Does nothing: the whole transaction runs at one time.
     package mutating func advance(to time: UInt64) {}
     package mutating func forgetTime() {}
-    /// No step of a flush is staged.
+    /// Does nothing: the steps of a flush are never staged.
     package mutating func hide(_ flushed: FlushedRows) {}
 
     package mutating func note(expired: ExpiredCounts) { changes.expired.add(expired) }
@@ -81,7 +81,7 @@ package struct StagedRows: Rows {
 
     package mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws {
         if let limit {
-            // What a string grows by is work too: one bit may make megabytes.
+            // A string's growth counts as work too: setting one bit may add megabytes.
             let keptBytes: Int = try limit.countsWholeStrings || state(of: key)?.kind != nil ? 0 : length(of: key) ?? 0
             try limit.spend(Work.write + Work.ofBytes(max(value.count - keptBytes, 0)))
             if limit.countsKeptBytes, !isChanged(key) { try limit.spend(Work.ofKeptBytes(keptBytes)) }
@@ -120,7 +120,7 @@ package struct StagedRows: Rows {
         changes.isCleared = true
     }
 
-    /// Also those that are only staged.
+    /// Removes the database's rows, including those that are only staged.
     package mutating func removeAll(in database: Database, usesIndex: Bool) throws {
         if size(of: database) == count { return removeAll() }
         try removeEach(in: database, usesIndex: usesIndex)
@@ -153,14 +153,14 @@ package struct StagedRows: Rows {
         return found
     }
 
-    /// Ascending by subkey. Nil for an element that is gone.
+    /// The collection's changed elements, ordered by subkey. A nil value means that the element was removed.
     package func changedElements(of collection: UInt64) -> [(key: Bytes, value: Bytes?)] {
         changes.elements[collection]?.entries.map { ($0.key, $0.value) } ?? []
     }
 
     package func isChanged(_ key: [UInt8]) -> Bool { changes.index(of: key) != nil }
 
-    /// The rows as they are after the changes, in the order of the first changes. Nil for a key that does not exist any more.
+    /// The new state of each changed key, ordered by first change. A nil row means that the key was removed.
     package var changedRows: [(key: [UInt8], row: FoundRow?)] {
         changes.rows.map { change in (change.key, change.row.map { FoundRow(content: $0.content, expiresAt: $0.state.expiresAt) }) }
     }
@@ -215,7 +215,7 @@ extension StagedRows {
         changes.elements[collection, default: SortedMap()].update(nil, for: subkey)
         unshareGaps()
         removalCount += 1
-        // Staged rows below may count each read as work, and replicas of all releases have to count the same.
+        // Do not track gaps over a staged base. It may count each read as work, and replicas of all releases must count the same.
         if removalCount == ElementGaps.removalsMin, type(of: base) != StagedRows.self { gaps = ElementGaps() }
     }
 

@@ -1,11 +1,11 @@
-/// The ID of a stream's entry: milliseconds since 1970, and a number among those of one millisecond.
+/// The ID of a stream entry: milliseconds since 1970, and a sequence number within that millisecond.
 package struct StreamID: Hashable, Comparable, Sendable {
     package let milliseconds: UInt64
     package let sequence: UInt64
 
     package static let zero = StreamID(0, 0)
     package static let last = StreamID(.max, .max)
-    /// Where an ID is expected behind which to read: the last entry itself.
+    /// A sentinel for the ID after which to read. It means "read the stream's last entry".
     package static let lastEntry = StreamID(.max, .max - 1)
 
     package init(_ milliseconds: UInt64, _ sequence: UInt64) {

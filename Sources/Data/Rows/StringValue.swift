@@ -1,11 +1,11 @@
-/// A key's string in memory. A long one is cut into pages when a part of it first changes (docs/internals/table.md, "Long strings").
+/// A key's string in memory. A long one is split into pages on its first partial write (docs/internals/table.md, "Long strings").
 ///
-/// Replicas may hold the same string in different forms, so no outcome and no `Work` may depend on the form.
+/// One replica may hold a string flat and another paged, so no outcome and no `Work` may depend on the representation.
 package enum StringValue: Sendable {
     case flat(Bytes)
     indirect case paged(PagedString)
 
-    /// A shorter string is copied and hashed within microseconds.
+    /// The minimum size for paging. A shorter string is copied and hashed within microseconds.
     package static let longBytesMin: Int = 16 << 10
 
     package static var empty: StringValue { .flat([]) }
@@ -19,10 +19,10 @@ package enum StringValue: Sendable {
 
     package var isPaged: Bool { if case .paged = self { true } else { false } }
 
-    /// A paged string is copied.
+    /// All bytes. For a paged string this makes a copy.
     package var bytes: Bytes { if case .flat(let bytes) = self { bytes } else { bytes(in: 0..<count) } }
 
-    /// A hash of the bytes, which a paged string has at hand. It is part of the log's format.
+    /// A hash of the bytes, which a paged string keeps precomputed. It is part of the log's format.
     package var digest: UInt64 {
         switch self {
         case .flat(let bytes): PagedString.digest(of: bytes[...], at: 0)
@@ -64,7 +64,7 @@ package enum StringValue: Sendable {
     package mutating func write(_ part: Bytes, at offset: Int) {
         grow(to: offset)
         if case .flat(let bytes) = self, bytes.count >= Self.longBytesMin { self = .paged(PagedString(bytes)) }
-        // The exchange leaves one reference, so that a second change copies nothing.
+        // Move the value out of `self`, so that it is uniquely referenced and a second write copies nothing.
         switch exchange(&self, with: .empty) {
         case .flat(var bytes):
             bytes.replaceSubrange(offset..<min(offset + part.count, bytes.count), with: part)

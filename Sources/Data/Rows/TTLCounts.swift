@@ -4,13 +4,13 @@ package struct RowTTL: Hashable, Sendable {
     package let keyExpiresAt: UInt64?
     let hasExpiringFields: Bool
 
-    /// From the row's columns. Nil if nothing in the row expires. The value is needed only for a hash.
+    /// Reads the TTLs from a row's columns. Returns nil if nothing in the row expires. `value` is evaluated only for a hash.
     package init?(_ expiresAt: UInt64?, _ kind: Collection.Kind?, _ value: @autoclosure () -> Bytes) {
         guard let expiresAt else { return nil }
         self.init(expiresAt, hash: kind == .hash ? Collection(kind: .hash, bytes: value()) : nil)
     }
 
-    /// For a row that is about to be written, and in which something expires.
+    /// The TTLs of a row that is about to be written. The key or one of its fields must have a TTL.
     package init(of content: RowContent, keyExpiresAt: UInt64?) {
         self.keyExpiresAt = keyExpiresAt
         hasExpiringFields = if case .collection(let hash) = content { hash.kind == .hash && !hash.details.isEmpty } else { false }
@@ -23,16 +23,16 @@ package struct RowTTL: Hashable, Sendable {
     }
 }
 
-/// How many rows of each database have TTLs. Every write keeps the counts, so that `INFO` reads no row.
+/// The number of rows with TTLs in each database. Every write updates the counts, so that `INFO` reads no rows.
 package struct TTLCounts: Hashable, Sendable {
     package struct Entry: Hashable, Sendable {
         package fileprivate(set) var keyCount: Int64 = 0
         /// The sum of these keys' expiry times.
         fileprivate var timeSum: Int128 = 0
-        /// Hashes with a field that has a TTL.
+        /// The number of hashes in which a field has a TTL.
         package fileprivate(set) var hashCount: Int64 = 0
 
-        /// In milliseconds. 0 without keys.
+        /// The average remaining TTL in milliseconds, or 0 if there are no keys.
         package func averageTTL(at time: UInt64) -> Int64 {
             keyCount > 0 ? max(Int64(clamping: timeSum / Int128(keyCount) &- Int128(time)), 0) : 0
         }
@@ -40,7 +40,7 @@ package struct TTLCounts: Hashable, Sendable {
 
     private static let zeros: [Entry] = Array(repeating: Entry(), count: Database.count)
 
-    /// By the database's number.
+    /// Indexed by database number.
     private var entries: [Entry] = TTLCounts.zeros
 
     package init() {}
@@ -50,7 +50,7 @@ package struct TTLCounts: Hashable, Sendable {
     /// Whether any key of the database has a TTL of its own.
     package func hasKeys(in database: Database) -> Bool { self[database].keyCount > 0 }
 
-    /// The sums wrap, so that a count that a disk has changed does not end the process.
+    /// Updates the counts for a row whose TTLs changed. The arithmetic wraps, so that a count that was corrupted on disk can't trap.
     package mutating func replace(_ old: RowTTL?, with new: RowTTL?, of key: Key) {
         guard old != new else { return }
         let index = Int(Database(of: key).number)
@@ -83,7 +83,7 @@ extension TTLCounts: CustomStringConvertible {
     }
 }
 
-/// How many keys and fields were removed because their TTL had run out. This is a statistic, and no replicated state.
+/// How many keys and fields were removed because they expired. This is a statistic, and not replicated state.
 package struct ExpiredCounts: Hashable, Sendable {
     package var keys: Int
     package var fields: Int

@@ -1,4 +1,4 @@
-/// What work on rows costs. A unit is about a microsecond. Where a command stops between two steps follows from these numbers, so they are part
+/// The costs of operations on rows, in units of about a microsecond. They decide where each step of a long command ends, so they are part
 /// of the log's format.
 package enum Work {
     package static let lookUp: Int = 4
@@ -6,18 +6,18 @@ package enum Work {
     package static let bytesOfUnit: Int = 512
 
     package static func ofBytes(_ byteCount: Int) -> Int { byteCount / bytesOfUnit }
-    /// What it costs to bring a stored string into the table's batch for a change of its TTL or of a part. The rate is low, so that commands
-    /// on one or two long strings stay short. It is there to limit a batch, which ends only between entries.
+    /// The cost of loading a stored string into the table's batch, to change its TTL or a part of it. It bounds the size of a batch, which
+    /// can end only between entries. The rate is low, so that commands on one or two long strings still count as short.
     package static func ofKeptBytes(_ byteCount: Int) -> Int { byteCount / (8 * bytesOfUnit) }
     package static func ofReading(_ element: Element) -> Int { 1 + ofBytes(element.subkey.count + element.value.count) }
 }
 
-/// Rows that have a `WorkLimit` throw this once it is used up.
+/// Thrown by rows whose `WorkLimit` is used up.
 package struct TooMuchWork: Error {
     package init() {}
 }
 
-/// It is a class, since reads can't change their rows.
+/// A budget of `Work` units. It is a class because reads are non-mutating, but have to spend from it.
 package final class WorkLimit {
     package var workLeft: Int
     /// Below feature level 4, a command that uses a part of a string is charged for all of it.

@@ -12,7 +12,7 @@ package struct AbsentKeys: Hashable, Sendable {
     /// This bit distinguishes an absent key's version from an existing key's version, which is the slot of its last write.
     private static let mark: UInt64 = 1 << 62
 
-    /// Maps a key's checksum to its version, so that a long key takes no extra room. A write to a key also counts as a write to every key
+    /// Maps a key's checksum to its version, so that a long key takes no extra space. A write to a key also counts as a write to every key
     /// with the same checksum.
     package private(set) var versions: [UInt64: UInt64]
 
@@ -20,7 +20,7 @@ package struct AbsentKeys: Hashable, Sendable {
 
     static func isVersion(_ number: UInt64) -> Bool { number & mark != 0 }
 
-    /// 0 for a key that is not watched.
+    /// Returns the key's version, or 0 if it is not watched.
     func version(of key: [UInt8]) -> UInt64 { versions.isEmpty ? 0 : versions[Checksum.of(key)] ?? 0 }
 
     /// Returns the version of each key. A key that exists by now was written after the client's `WATCH` found it absent. It gets
@@ -37,7 +37,7 @@ package struct AbsentKeys: Hashable, Sendable {
     mutating func receive(_ command: TransferCommand, _ outcome: Outcome) {
         if case (.prepare, .integer(0)) = (command, outcome) { self = AbsentKeys() }
         if case (.absentKeys(_, let keys), .done) = (command, outcome) { self = keys }
-        // After a split both shards have versions of keys that they do not serve, and a checksum does not say which those are.
+        // After a split, both shards hold versions of keys that they do not serve, and checksums can't tell which those are.
         if case (.merge(_, .open), .done) = (command, outcome) { self = AbsentKeys() }
     }
 

@@ -1,4 +1,4 @@
-/// What one node tells the gateways of others. It concerns no shard, is not stored, and may be lost.
+/// A message from one node to the gateways of other nodes. It belongs to no shard, is not stored, and may be lost.
 package enum Broadcast: Hashable, Sendable {
     case published(Publication)
     /// The source of a script that a client has sent.
@@ -15,7 +15,7 @@ package enum Broadcast: Hashable, Sendable {
 package struct Publication: Hashable, Sendable {
     package let channel: [UInt8]
     package let payload: [UInt8]
-    /// It is for the subscribers of `SSUBSCRIBE`. They and those of `SUBSCRIBE` don't get each other's messages.
+    /// Whether it goes to `SSUBSCRIBE` subscribers instead of `SUBSCRIBE` subscribers. Neither kind gets the other's messages.
     package let isSharded: Bool
 
     package init(channel: [UInt8], payload: [UInt8], isSharded: Bool = false) {

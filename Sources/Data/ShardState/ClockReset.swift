@@ -1,9 +1,9 @@
 package import DecreeRows
 
-/// How far clock resets have set a shard's time back, in all (docs/internals/expiry.md, "Clock resets").
+/// The total by which clock resets have set a shard's time back (docs/internals/expiry.md, "Clock resets").
 ///
-/// Heartbeats and entries carry the group's time, which a reset leaves alone. Keys expire by the shard's time, which is earlier by this offset.
-/// So an entry that was proposed before a reset can't bring the former time back.
+/// Heartbeats and entries carry the group's time, which a reset does not change. Keys expire by the shard's time, which is the group's time
+/// minus this offset. So an entry that was proposed before a reset can't restore the old time.
 package struct ClockOffset: Hashable, Sendable {
     package static let zero = ClockOffset(milliseconds: 0)
 
@@ -26,12 +26,12 @@ extension ClockOffset: ByteForm {
 
 /// The rules for setting a shard's time back to the wall clocks.
 package enum ClockReset {
-    /// A shard whose time is further ahead of the wall clocks is reported.
+    /// A shard is reported if its time is ahead of the wall clocks by more than this.
     package static let toleratedMilliseconds: Int64 = 5000
-    /// A smaller lead is not worth a pass over all keys. This number is part of the log's format.
+    /// The smallest lead over the wall clock that is worth a pass over all keys. It is part of the log's format.
     private static let millisecondsMin: UInt64 = 1000
 
-    /// By how much the command sets the time back. Nil unless it is a reset.
+    /// Returns how far the command sets the time back, or nil if it is not a clock reset.
     static func milliseconds(of command: SessionCommand, after offset: ClockOffset) -> UInt64? {
         guard case .resetClock(let wallTime) = command.mutation else { return nil }
         let lead: UInt64 = max(offset.shardTime(of: command.time), wallTime) - wallTime

@@ -5,7 +5,7 @@ package import DecreeRows
 extension Command {
     private static let byName: [String: DataCommand] = Dictionary(Catalog.commands.map { ($0.description.name, $0) }) { $1 }
 
-    /// The command that a client's request becomes, without any limits, for the simulator and for tests. A blocking command does not wait.
+    /// Parses a client's request without any limits, for the simulator and tests. A blocking command becomes its non-blocking form.
     package init(request: [Bytes], in database: Database = .first) throws(RequestError) {
         let names = request.prefix(2).map { String(decoding: $0, as: UTF8.self).lowercased() }
         let found = Self.byName[names.joined(separator: "|")] ?? Self.byName[names.first ?? ""]

@@ -14,7 +14,8 @@ package enum Command: Hashable, Sendable {
         }
     }
 
-    /// Whether only a group of feature level 4 may get it. For the counts of keys, the shard's client has an older query to fall back on.
+    /// Whether the command must wait until its group reaches feature level 4. `keyCounts` is exempt, since the shard's client can fall back
+    /// on an older query.
     package var awaitsFourthLevel: Bool { neededLevel >= 4 && self != .query(.keyCounts) }
 
     package var keys: CommandKeys {
@@ -32,14 +33,14 @@ package enum Command: Hashable, Sendable {
         }
     }
 
-    /// Nil for a command that the shard itself defines, such as a transaction.
+    /// The data operation. Nil for a command that the shard itself defines, such as a transaction.
     package var operation: (any DataOperation)? {
         if case .query(.read(let read)) = self { read } else { write?.operation }
     }
 
     package var write: AnyWrite? { if case .mutation(.write(let write)) = self { write } else { nil } }
 
-    /// The keys that it names. `keys` also has bounds that stand for patterns.
+    /// The keys that the command names. `keys` additionally has shard bounds that stand in for key patterns.
     package var usedKeys: [Key] {
         switch self {
         case .query(.transaction(let transaction)), .mutation(.transaction(let transaction)):
@@ -48,7 +49,7 @@ package enum Command: Hashable, Sendable {
         }
     }
 
-    /// Returns the bounds of shards that its patterns may name, and that `keys` do not cover.
+    /// Returns the bounds of the shards that the command's key patterns may match, and that `keys` does not already cover.
     package func patternKeys(among bounds: @autoclosure () -> [Key]) -> [Key] {
         hasKeyPatterns ? KeyPattern.bounds(bounds(), beyond: keys.all) : []
     }
@@ -63,7 +64,7 @@ package enum Command: Hashable, Sendable {
         }
     }
 
-    /// A single command is a transaction of one. Nil for a procedure.
+    /// The command as a transaction. A single command becomes a transaction of one. Nil for a procedure.
     package var asTransaction: Transaction? {
         switch self {
         case .query(.transaction(let transaction)), .mutation(.transaction(let transaction)): transaction
@@ -72,7 +73,7 @@ package enum Command: Hashable, Sendable {
         }
     }
 
-    /// The same command for a group below feature level 7, where a batch is like any other transaction.
+    /// The command with its batch turned into a plain transaction, for a group below feature level 7.
     package var withoutBatchPositions: Command {
         func plain(_ batch: Transaction) -> Transaction {
             Transaction(conditions: batch.conditions, expected: batch.expected, commands: batch.commands, reply: batch.reply)
@@ -87,7 +88,7 @@ package enum Command: Hashable, Sendable {
         }
     }
 
-    /// Its outcome, from those of the commands of `asTransaction`.
+    /// Builds the command's outcome from the outcomes of the commands in `asTransaction`.
     package func outcome(ofParts outcomes: [Outcome]) -> Outcome {
         switch self {
         case .query(.transaction), .mutation(.transaction): .transaction(outcomes)
@@ -99,7 +100,7 @@ package enum Command: Hashable, Sendable {
         if case .mutation(.procedure(let procedure)) = self { procedure.watched } else { asTransaction?.conditions ?? [] }
     }
 
-    /// Whether its outcome or its effect concerns every key of a shard.
+    /// Whether the command's outcome or effect involves every key of a shard.
     package var concernsAllKeys: Bool {
         switch self {
         case .query(.scan), .query(.count), .query(.databaseSizes), .query(.randomKey): true

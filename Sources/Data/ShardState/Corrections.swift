@@ -1,25 +1,25 @@
 package import DecreeCommands
 import DecreeRows
 
-/// Writes that feature level 3 carries out as Redis does, and release 0.2.0 does not: a consumer that reads its pending entries gets them delivered again
-/// (`GroupRead.countsRedelivery`), and `KEEPTTL` keeps the TTL of a collection (`SetString.keepingAnyTTL`).
+/// Fixes, from feature level 3 on, two writes in which release 0.2.0 differs from Redis: reading a consumer's pending entries counts as a
+/// redelivery (`GroupRead.countsRedelivery`), and `KEEPTTL` keeps the TTL of a collection (`SetString.keepingAnyTTL`).
 ///
-/// Clients never ask for that, and the leader changes their command. Only the leader knows the level for certain: the client's node may have no replica
-/// of the shard, or run release 0.2.0.
+/// Clients never request the fixed behavior. The leader rewrites their commands, since only it knows the level for certain: the client's
+/// node may have no replica of the shard, or may run release 0.2.0.
 package enum Corrections {
     package static let neededLevel: UInt16 = 3
 
-    /// What a group at this feature level carries out for `write`.
+    /// Returns the write that a group at this feature level executes for `write`.
     package static func applied(to write: AnyWrite, atLevel level: UInt16) -> AnyWrite {
         level >= neededLevel ? replacement(of: write)?.erased ?? write : write
     }
 
-    /// The same for any command, at the needed level.
+    /// Returns the corrected command, for a group that has reached `neededLevel`.
     package static func applied(to command: Command) -> Command {
         if case .mutation(let mutation) = command, let replaced = replacement(of: mutation) { .mutation(replaced) } else { command }
     }
 
-    /// The same for a `SessionCommand` in its byte form.
+    /// Corrects an encoded `SessionCommand` in place.
     package static func apply(to bytes: inout [UInt8], atLevel level: UInt16) {
         guard level >= neededLevel, mayNeedOne(bytes), let command = try? SessionCommand(bytes: bytes),
             let mutation = replacement(of: command.mutation)
@@ -31,7 +31,7 @@ package enum Corrections {
             ).bytes
     }
 
-    /// Spares most commands the decoding. The offsets are those of `SessionCommand`.
+    /// A cheap check that avoids decoding most commands. The offsets are those of `SessionCommand`'s byte form.
     private static func mayNeedOne(_ bytes: [UInt8]) -> Bool {
         guard bytes.count > 3 else { return false }
         guard !SessionCommand.hasLongKey(bytes) else { return true }
@@ -45,7 +45,7 @@ package enum Corrections {
         }
     }
 
-    /// Nil if it needs no correction.
+    /// Returns the corrected operation, or nil if the write needs no correction.
     private static func replacement(of write: AnyWrite) -> (any WriteOperation)? {
         if write.code.number == SetString.kindWithTTL { return (write.operation as? SetString)?.keepingAnyTTL }
         guard write.code.number == GroupRead.number, var read = write.operation as? GroupRead, read.readsPending else { return nil }

@@ -1,11 +1,11 @@
 import DecreeCommands
 package import DecreeRows
 
-/// Functions in Lua that clients call by name, as one source defines them.
+/// A library of Lua functions that clients call by name, with the source that defines them.
 package struct FunctionLibrary: Hashable, Sendable {
     package struct Function: Hashable, Sendable {
         package let name: [UInt8]
-        /// The function says that it writes nothing.
+        /// Whether the function declares that it writes nothing.
         package let isReadOnly: Bool
         package let description: [UInt8]?
 
@@ -27,27 +27,27 @@ package struct FunctionLibrary: Hashable, Sendable {
     }
 }
 
-/// A change of a shard's libraries. Every shard of a cluster has the same ones.
+/// A change to a shard's libraries. All shards of a cluster have the same libraries.
 package enum LibraryChange: Hashable, Sendable {
     case load([FunctionLibrary], Policy)
     case delete(name: [UInt8])
 
-    /// What happens to libraries that are there already.
+    /// What happens to existing libraries.
     package enum Policy: UInt8, Hashable, Sendable {
-        /// They stay, and one of the same name is an error.
+        /// They stay, and loading a library with an existing name is an error.
         case append
-        /// One of the same name is replaced.
+        /// A library with the same name is replaced.
         case replace
         /// All are deleted.
         case flush
     }
 }
 
-/// The libraries of a shard. They are replicated state beside its rows.
+/// The function libraries of a shard. This is replicated state, stored alongside the rows.
 package struct FunctionLibraries: Hashable, Sendable {
     /// Ascending by name.
     package private(set) var all: [FunctionLibrary]
-    /// With this index, a load need not look at the other libraries.
+    /// The lowercased names of all functions, so that a load need not scan the other libraries.
     private var functionNames: Set<String>
 
     package init(_ all: [FunctionLibrary] = []) {
@@ -55,7 +55,8 @@ package struct FunctionLibraries: Hashable, Sendable {
         functionNames = Set(all.flatMap(\.lowercasedFunctionNames))
     }
 
-    /// Changes all or nothing. The names of functions are unique over all libraries, whatever their letter case: clients call them in any.
+    /// Applies the change atomically. Function names must be unique across all libraries, ignoring case, since clients may call them in any
+    /// case.
     mutating func apply(_ change: LibraryChange) -> Outcome {
         switch change {
         case .delete(let name):
@@ -89,7 +90,7 @@ extension FunctionLibrary {
     fileprivate var lowercasedFunctionNames: [String] { functions.map { String(decoding: $0.name, as: UTF8.self).lowercased() } }
 }
 
-/// The byte form of a library: name, source, count of functions, and for each its name, whether it only reads u8, and its optional description.
+/// The byte form: name, source, count of functions, and for each its name, `isReadOnly` u8, and its optional description.
 extension FunctionLibrary: ByteForm {
     package var byteCount: Int {
         functions.reduce(name.count + source.count + 10) { $0 + $1.name.count + ($1.description?.count ?? 0) + 6 }

@@ -1,17 +1,17 @@
 package import DecreeCommands
 package import DecreeRows
 
-/// Says what commands do with a shard's rows, and with the replicated state beside them. `StateMachine` decides whether and when.
+/// Defines what commands do to a shard's rows and its other replicated state. `StateMachine` decides whether and when they run.
 package struct Interpreter: Hashable, Sendable {
     private(set) var libraries: FunctionLibraries
     private(set) var transfers: KeyTransfers
     var absentKeys: AbsentKeys
-    /// After a clock reset, a script or a coordinator may still come with a time from before it.
+    /// Whether the clock was ever reset. If so, a script or a coordinator may still bring a time from before the reset.
     var wasClockReset: Bool = false
-    /// Every replica of a shard must have the same.
+    /// Must be the same on every replica of a shard.
     private let valueBytesMax: Int
-    // Replicas of earlier releases must get the same result from an entry that they can read. So the entry itself says which rules hold
-    // (docs/internals/sizes.md). These three change only while an entry is applied.
+    // Replicas of earlier releases must get the same result from any entry that they can read. So each entry says which rules apply to it
+    // (docs/internals/sizes.md). These three properties change only while an entry is applied.
     private var isSecondLevel: Bool = false
     private var rules: EntryRules = .newest
     private var answerBytesMax: Int = .max
@@ -30,7 +30,7 @@ package struct Interpreter: Hashable, Sendable {
 
     // MARK: Mutations
 
-    /// Nil stands for no entry.
+    /// Adopts the rules and limits of `command`'s entry. Nil restores the defaults.
     mutating func followRules(of command: SessionCommand?) {
         isSecondLevel = command.map { $0.answerBytesMax == nil && SessionCommand.hasAnswerLimit(kind: $0.mutation.kind) } ?? false
         rules = command?.rules ?? .newest
@@ -38,19 +38,19 @@ package struct Interpreter: Hashable, Sendable {
     }
 
     func serves(_ mutation: Mutation, rules: EntryRules) -> Bool {
-        // A leader of release 0.2.0 also removes expired keys that are still on their way here.
+        // A leader of release 0.2.0 also removes expired keys that are still being transferred to this shard.
         if case .removeExpired = mutation { return true }
         return transfers.servesAll || transfers.serves(.mutation(mutation), rules: rules)
     }
 
-    /// A flush calls off the copies of a merge at the flush's own slot, even if the flush itself has to wait.
+    /// If the mutation is a flush, cancels the copies of incoming merges. That happens at the flush's own slot, even if it has to wait.
     mutating func noteArrival(of mutation: Mutation) {
         guard transfers.all.count > 1, transfers.isMerging else { return }
         let whole: Mutation = if case .twoPhase(.prepare(let request)) = mutation { .transaction(request.transaction) } else { mutation }
         if whole.isFlush { transfers.callOffMergedCopies() }
     }
 
-    /// Carries out a whole command at once. With a `limit`, a transaction that exceeds it changes no row, and throws `TooMuchWork`.
+    /// Runs a whole command in one step. A transaction that exceeds `limit` changes no row, and throws `TooMuchWork`.
     mutating func perform(_ command: SessionCommand, slot: UInt64, on rows: inout some Rows, limit: WorkLimit? = nil) throws -> Outcome {
         followRules(of: command)
         defer { followRules(of: nil) }
@@ -68,7 +68,7 @@ package struct Interpreter: Hashable, Sendable {
             return try commitIfAnswerFits(to: &rows, slot: slot) { try perform(write, slot: slot, on: &$0, budget: budget) } ?? .done
         case .write(let write): return try perform(write, slot: slot, on: &rows)
         case .transaction(let transaction): return try perform(transaction, slot: slot, on: &rows, limit: limit)
-        // Only a leader's forecast comes here. The log's entry is a `SharedRun`.
+        // Reached only when a leader predicts outcomes. An entry in the log runs through `SharedRun`.
         case .shared(let shared): return .transaction(try shared.writes.map { try perform($0, slot: slot, on: &rows) })
         case .procedure: return .transaction(nil)
         case .changeLibraries(let change): return libraries.apply(change)
@@ -80,12 +80,12 @@ package struct Interpreter: Hashable, Sendable {
         case .removeExpired(let keys, _):
             return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows, limit: limit))
         case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ transfers.slotsBefore, in: rows)
-        // `StateMachine` has carried out the first six, and the owner of the table compares the hashes.
+        // `StateMachine` handles the first six, and the table's owner compares the hashes.
         case .openSession, .keepSession, .step, .resetClock, .cancel, .twoPhase, .compareTables, .compareRows: return .done
         }
     }
 
-    /// A log, a transaction and a script all carry out writes through this. After `AnswerTooLarge` they have to drop their staged rows.
+    /// Executes a write, for a log entry, a transaction or a script. After `AnswerTooLarge` the caller must discard its staged rows.
     package func perform(
         _ write: AnyWrite, slot: UInt64, on rows: inout some Rows, rules: EntryRules? = nil, budget: AnswerBudget = .unlimited
     )
@@ -96,7 +96,7 @@ package struct Interpreter: Hashable, Sendable {
         do { return try write.operation.apply(to: &rows, in: context) } catch is WrongKind { return .failed(.wrongKind) }
     }
 
-    /// One step of a write. Nil if more have to follow.
+    /// Runs one step of a write. Returns the outcome, or nil if more steps are needed.
     func proceed(_ write: AnyWrite, _ progress: inout WriteProgress, slot: UInt64, on rows: inout some Rows) throws -> Outcome? {
         let isStaged: Bool = write.mayAnswerManyElements
         let context = context(slot: slot, now: rows.time, budget: isStaged ? AnswerBudget(byteCount: answerBytesMax) : .unlimited)
@@ -112,12 +112,13 @@ package struct Interpreter: Hashable, Sendable {
     package func context(slot: UInt64 = 0, now: UInt64, budget: AnswerBudget = .unlimited) -> OperationContext {
         var context = OperationContext(
             slot: slot, now: now, valueBytesMax: valueBytesMax, isSecondLevel: isSecondLevel, rules: rules, answerBytesMax: answerBytesMax)
-        // Earlier releases finish the answer, and the work that they count for it decides what the entry does.
+        // Earlier releases build the whole answer, and the work that they count for it decides what the entry does.
         if rules >= .fifth { context.budget = budget }
         return context
     }
 
-    /// A command whose answer could not reach its client changes nothing. Otherwise a pop would lose the elements that it took.
+    /// Runs `body` on staged rows, and commits only if its answer is small enough to reach the client. Otherwise a pop would lose the
+    /// elements that it took.
     private func commitIfAnswerFits(to rows: inout some Rows, slot: UInt64, _ body: (inout StagedRows) throws -> Outcome?) throws
         -> Outcome?
     {
@@ -133,14 +134,15 @@ package struct Interpreter: Hashable, Sendable {
         return (try body(&staged), staged.changes)
     }
 
-    /// A key may have been written again since the leader found it (docs/internals/expiry.md).
+    /// Removes those of the keys that are still expired, and returns their number. A key may have been rewritten since the leader found it
+    /// (docs/internals/expiry.md).
     private static func removeExpired(_ keys: [Key], slot: UInt64, from rows: inout some Rows, limit: WorkLimit?) throws -> Int64 {
         var count = Int64(0)
         var progress = WriteProgress(workLeft: limit?.workLeft ?? .max)
         defer { limit?.workLeft = progress.workLeft }
         for key in keys {
             if let state = try rows.state(of: key) {
-                // Of a hash, only some fields may have expired. If some of them stay, its row is due again.
+                // In a hash, only some fields may have expired. If expired fields remain, the row stays due for removal.
                 guard state.kind == .hash, try limit == nil || rows.leaveFewDueFields(of: key, &progress, slot: slot) else { continue }
                 try rows.removeDueFields(of: key, slot: slot)
             } else {
@@ -153,7 +155,7 @@ package struct Interpreter: Hashable, Sendable {
 
     // MARK: Queries
 
-    /// Answers from the current rows. Throws only the errors of `rows`. `time` is the group's, and only counts for how long a key will live.
+    /// Answers from the current rows, and throws only their errors. `time` is the group's time, and is used only for remaining TTLs.
     package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0, bytesMax: Int = Transaction.readBytesMax) throws
         -> Outcome
     {
@@ -162,7 +164,7 @@ package struct Interpreter: Hashable, Sendable {
         }
     }
 
-    /// Answers a part of a transaction or a script, which `AnswerTooLarge` ends as a whole.
+    /// Answers a query within a transaction or script. `AnswerTooLarge` aborts the whole transaction or script.
     package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64, budget: AnswerBudget) throws -> Outcome {
         guard transfers.servesAll || transfers.serves(.query(query), rules: rules) else { return .failed(.keysElsewhere) }
         do { return try answerServed(query, from: rows, at: time, budget) } catch is WrongKind { return .failed(.wrongKind) }
@@ -176,7 +178,8 @@ package struct Interpreter: Hashable, Sendable {
         }
     }
 
-    /// Each call looks up the type of its `Keyspace`, which the reads of named keys are spared.
+    /// Answers queries other than reads of named keys. It is not inlined, so that those reads avoid its runtime lookup of the `Keyspace`
+    /// type.
     @inline(never) private func answerOfShard(_ query: Query, from rows: some ReadableRows, at time: UInt64, _ budget: AnswerBudget) throws
         -> Outcome
     {
@@ -220,7 +223,7 @@ package struct Interpreter: Hashable, Sendable {
         return .items([.value(value), .integer(Int64(state?.kind?.rawValue ?? 0)), .integer(Int64(clamping: state?.expiresAt ?? 0))])
     }
 
-    /// What `WATCH` knows a key by.
+    /// The version that `WATCH` compares for a key.
     private func version(of key: Key, in rows: some ReadableRows) throws -> UInt64 {
         guard let state = try rows.state(of: key) else { return absentKeys.version(of: key) }
         return transfers.modifiedSlot(of: key, state)
@@ -242,7 +245,7 @@ package struct Interpreter: Hashable, Sendable {
         return outcome
     }
 
-    /// Checks the conditions of a shard's part of a transaction across shards, and finds its results. It changes nothing.
+    /// Checks the conditions of this shard's part of a cross-shard transaction, and computes its results. Changes nothing.
     func vote(on part: Transaction, of command: SessionCommand, slot: UInt64, over rows: some Rows) throws -> Vote {
         guard try holds(part.conditions, in: rows) else { return .refused(.transaction(nil)) }
         guard try part.findsExpected(in: rows),
@@ -251,7 +254,7 @@ package struct Interpreter: Hashable, Sendable {
         if part.reply != nil { return .prepared(slot: slot, outcomes: []) }
         var copy: Interpreter = self
         copy.followRules(of: command)
-        // Such a part can't fail, so its commit may take steps and bring the results.
+        // A part with short answers can't fail, so its commit may run in steps and deliver the results.
         let isShort: Bool = Self.hasShortAnswers(part, within: copy.answerBytesMax)
         do {
             let (outcome, _) = try copy.stage(
@@ -264,14 +267,14 @@ package struct Interpreter: Hashable, Sendable {
         }
     }
 
-    /// Whether a transaction may go in steps, which can't be undone. Its answers then have to fit whatever the rows are.
+    /// Whether the transaction's answers fit into `bytesMax` whatever the rows hold. Only then may it run in steps, which can't be undone.
     static func hasShortAnswers(_ transaction: Transaction, within bytesMax: Int) -> Bool {
         transaction.reply != nil
             || 64 * transaction.commands.count <= min(Outcome.transactionBytesMax, bytesMax)
                 && transaction.commands.allSatisfy { $0.operation?.hasShortAnswer ?? false }
     }
 
-    /// For a command whose conditions hold.
+    /// Answers the pipelined reads of `command`. Requires that its conditions hold.
     func answer(pipelined command: SessionCommand, from rows: some ReadableRows) throws -> Outcome {
         guard case .transaction(let transaction) = command.mutation else { preconditionFailure("only transactions read in the log") }
         var interpreter = self
@@ -279,7 +282,7 @@ package struct Interpreter: Hashable, Sendable {
         return try interpreter.answer(pipelined: transaction, from: rows)
     }
 
-    /// The reads may be separate requests, so one whose answer is too large fails alone.
+    /// Answers each read. They may be separate requests, so one whose answer is too large fails without affecting the others.
     private func answer(pipelined transaction: Transaction, from rows: some ReadableRows) throws -> Outcome {
         var outcomes: [Outcome] = []
         var workLeft = answerBytesMax
@@ -323,7 +326,7 @@ package struct Interpreter: Hashable, Sendable {
         }
         var answers = TransactionAnswers(bytesMax: Transaction.readBytesMax, rules: rules)
         for case .query(let query) in transaction.commands {
-            // No client sends `elements`. A transfer of keys does, and has to get them however large they are.
+            // Only key transfers send `elements`, never clients, and a transfer must get them however large they are.
             let isCounted: Bool = if case .elements = query { false } else { true }
             try answers.append(answer(query, from: rows, at: time, budget: answers.budget), isCounted: isCounted)
         }
@@ -339,7 +342,7 @@ package struct Interpreter: Hashable, Sendable {
         if wasClockReset, preconditions.time > rows.time { return false }
         if let digest = preconditions.keySet, try Preconditions.digest(of: answer(.keySet, from: rows)) != digest { return false }
         if let digest = preconditions.libraries, try Preconditions.digest(of: answer(.libraries, from: rows)) != digest { return false }
-        // Another client may have seen that a field is gone which the script has still found. A hash's row does not show that.
+        // The script may have seen a hash field that another client has since seen as expired. The hash's row does not show that.
         guard preconditions.time < rows.time else { return true }
         for row in expected where try row.content != nil && rows.state(of: row.key)?.kind == .hash {
             guard let hash = try rows.collection(of: row.key), !hash.details.isEmpty else { continue }

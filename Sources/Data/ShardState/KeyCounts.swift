@@ -6,7 +6,7 @@ package struct KeyCounts: Hashable, Sendable {
     package struct Entry: Hashable, Sendable {
         package var keys: Int64 = 0
         package var expiringKeys: Int64 = 0
-        /// Over `expiringKeys`, in milliseconds.
+        /// The average TTL of `expiringKeys`, in milliseconds.
         package var averageTTL: Int64 = 0
         package var hashesWithExpiringFields: Int64 = 0
 
@@ -19,15 +19,15 @@ package struct KeyCounts: Hashable, Sendable {
         }
     }
 
-    /// By the database's number.
+    /// Indexed by database number.
     package private(set) var entries: [Entry] = Array(repeating: Entry(), count: Database.count)
 
-    /// The outcome has one column after the other. So it begins like the answer to `Query.databaseSizes`.
+    /// The outcome lists the counts column by column, so it begins like the answer to `Query.databaseSizes`.
     private static var columns: [WritableKeyPath<Entry, Int64>] { [\.keys, \.expiringKeys, \.averageTTL, \.hashesWithExpiringFields] }
 
     package init() {}
 
-    /// While keys move, a shard has more rows than it counts as its keys. No count exceeds the number of keys.
+    /// Counts the keys that the shard serves. It has more rows than that while keys move, so each count is capped at the number of keys.
     init(of keyspace: Keyspace<some ReadableRows>, at time: UInt64) throws {
         let counts: TTLCounts = keyspace.rows.ttlCounts
         entries = try (0..<Int64(Database.count)).compactMap { Database($0) }.map { database in
@@ -41,7 +41,7 @@ package struct KeyCounts: Hashable, Sendable {
         }
     }
 
-    /// Also takes the answer to `Query.databaseSizes`. Nil for any other outcome.
+    /// Decodes the answer to `Query.keyCounts` or `Query.databaseSizes`. Returns nil for any other outcome.
     package init?(_ outcome: Outcome) {
         let columns: [WritableKeyPath<Entry, Int64>] = Self.columns
         guard case .integers(let numbers) = outcome, [Database.count, Database.count * columns.count].contains(numbers.count) else {

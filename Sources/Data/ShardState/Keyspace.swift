@@ -10,7 +10,7 @@ struct Keyspace<Base: ReadableRows> {
 
     func size(of database: Database) throws -> Int64 { try transfers.size(.keys, in: database, of: rows) }
 
-    /// Leaves out keys of other databases, those that another shard serves by now, and those that have expired.
+    /// Returns a random key of the database. Skips expired keys, and keys that another shard now serves.
     func randomKey(seed: UInt64, in database: Database) throws -> Bytes? {
         try storedRandomKey(seed: seed, in: database).map { name(of: $0, in: database) }
     }
@@ -35,7 +35,8 @@ struct Keyspace<Base: ReadableRows> {
         return nil
     }
 
-    /// A row that exists during the whole scan is returned exactly once, because ids neither change nor come back.
+    /// Returns one page of a scan. A row that exists throughout the scan is returned exactly once, because ids never change and are never
+    /// reused.
     func page(after: UInt64, count: Int, pattern: Bytes?, _ kind: KeyKind?, in database: Database?) throws -> Outcome {
         let limit = min(max(count, 1), scanCountMax)
         let glob: Glob? = pattern.map { Glob($0) }
@@ -53,13 +54,13 @@ struct Keyspace<Base: ReadableRows> {
     /// Whether each key has to be looked up before it is shown, since an expired key keeps its row until the leader deletes it.
     private func needsExpiryCheck(in database: Database) -> Bool { rules.hidesExpiredKeys && rows.ttlCounts.hasKeys(in: database) }
 
-    /// Returns `database` if its index spares reading the rows of other databases, and otherwise nil.
+    /// Returns `database` if using its index avoids reading the rows of other databases, and otherwise nil.
     private func indexed(_ database: Database?) -> Database? {
         database.flatMap { rules.usesIndex(of: $0) && rows.size(of: $0) != rows.count ? $0 : nil }
     }
 
-    /// Returns all keys of the database that begin with `prefix`. Nil if the scan has to go by row ids instead: more than `count` rows
-    /// have the prefix, or one such page covers the database anyway.
+    /// Returns all keys of the database that begin with `prefix`. Returns nil if the scan must go by row id instead: when more than `count`
+    /// rows have the prefix, or when one such page covers the whole database anyway.
     private func shownKeys(withPrefix prefix: Bytes, count: Int, in database: Database?) throws -> [Key]? {
         guard rules >= .seventh, !prefix.isEmpty, let database else { return nil }
         let limit: Int = min(max(count, 1), KeysWithPrefix.countMax)
@@ -69,7 +70,8 @@ struct Keyspace<Base: ReadableRows> {
         }
     }
 
-    /// From feature level 4 on, the rows of other databases and of other shards do not count towards a client's limit.
+    /// Returns the keys after a row id, and the next cursor. From feature level 4 on, rows of other databases and other shards do not count
+    /// towards `limit`.
     private func shownKeys(after: UInt64, limit: Int, in database: Database?) throws -> ([Key], next: UInt64) {
         let size: UInt64 = database.map(rows.size) ?? rows.count
         let hasOthers: Bool = size != rows.count
@@ -87,14 +89,15 @@ struct Keyspace<Base: ReadableRows> {
                 if transfers.servesAll || transfers.shows(row.key), !hasOthers || Database(of: row.key) == database { keys.append(row.key) }
             }
             if position >= rows.largestID || found.count < wanted && position >= found.last?.id ?? 0 { return (keys, 0) }
-            // The page has the whole database, unless it lists a key that its own transaction has deleted.
+            // The page has the whole database, unless it lists a key that the enclosing transaction deleted.
             if fills, keys.count == size, try keys.allSatisfy({ try rows.state(of: $0) != nil }) { return (keys, 0) }
             readCount += wanted
         }
         return (keys, position)
     }
 
-    /// Release 0.2.0 shows the keys of the first database as they are stored. Its replicas keep such outcomes, so its entries have to give the same.
+    /// The key as the client sees it. Release 0.2.0 returns the keys of database 0 in their stored form, and its replicas keep those
+    /// outcomes. So its entries must still give the same result.
     private func name(of key: [UInt8], in database: Database?) -> [UInt8] {
         database == nil || database == .first && isSecondLevel ? key : Database.name(of: key)
     }

@@ -1,43 +1,43 @@
 package import DecreeCommands
 package import DecreeRows
 
-/// A command that goes through the log. `SessionCommand` describes the byte form. Large cases are boxed, so that every command is cheap to copy.
+/// A command that goes through the log. `SessionCommand` describes the byte form. Large cases are boxed, so that copies are cheap.
 package enum Mutation: Sendable {
     /// A client's write.
     case write(AnyWrite)
     case shared(SharedWrites)
     indirect case transaction(Transaction)
-    /// The leader writes its effects into the log instead. In the log it would have none.
+    /// Never proposed as it is: the leader runs it, and proposes its effects instead. In the log it would have no effect.
     indirect case procedure(Procedure)
     indirect case changeLibraries(LibraryChange)
     indirect case transfer(TransferCommand)
     indirect case twoPhase(TwoPhaseCommand)
-    /// Removes those of the keys that have expired. The leader proposes it, without a session. Without keys it only advances the log's time.
-    /// From feature level 4 on it `skipsUsed` keys, which a deferred command or a transaction has. Before that, their removal waits for them.
+    /// Removes those of the keys that have expired. The leader proposes it, without a session. With no keys it only advances the log's
+    /// time. With `skipsUsed` (feature level 4), it skips keys that a deferred command or a transaction uses. Otherwise it waits for them.
     indirect case removeExpired(keys: [Key], skipsUsed: Bool = false)
-    /// Refuses those of these deferred commands that have not begun, and wait only for locks. Their node sends it when they are overdue.
+    /// Refuses those of these deferred commands that have not started, and wait only for locks. Their node sends it when they are overdue.
     case cancel([CommandID])
-    /// Gives versions to keys that `WATCH` has found absent, and returns them. The leader proposes it.
+    /// Assigns versions to keys that `WATCH` found absent, and returns the versions. The leader proposes it.
     case watchAbsent(keys: [Key])
-    /// Carries out about this much `Work` of the deferred commands. The leader proposes it, without a session.
-    /// From feature level 4 on it first `unlocksFlushes`: other commands then need not wait until the flushed rows are deleted.
+    /// Runs about `workMax` units of `Work` of the deferred commands. The leader proposes it, without a session. With `unlocksFlushes`
+    /// (feature level 4), it first releases the locks of flushes, so that other commands need not wait until the flushed rows are deleted.
     case step(workMax: UInt16, unlocksFlushes: Bool = false)
-    /// Sets the shard's time back to `wallTime`, and answers by how many milliseconds. A client sends 0. The leader writes the time on which a
-    /// quorum's wall clocks agree, if there is one.
+    /// Sets the shard's time back to `wallTime`, and returns the difference in milliseconds. A client sends 0, and the leader fills in the
+    /// time on which a quorum's wall clocks agree, if they do.
     case resetClock(wallTime: UInt64)
     /// Opens the session that the command itself names. `timeToLive` is in milliseconds of the log's stamps.
     case openSession(timeToLive: UInt64)
-    /// Renews the session. From feature level 7 on it may list, ascending, all earlier sequences that are `unanswered`. The session then
-    /// forgets the outcomes of the others, so that a command which waits does not keep them.
+    /// Renews the session. From feature level 7 on, it may list all earlier sequences that are still `unanswered`, in ascending order. The
+    /// session then drops the outcomes of the others, which a waiting command would otherwise keep alive.
     case keepSession(unanswered: [UInt64] = [])
-    /// A quorum's tables had this hash at this slot. A replica whose table had another hash has gone wrong, and rebuilds its table.
+    /// A quorum's tables had this hash at this slot. A replica whose table had another hash has diverged, and rebuilds its table.
     indirect case compareTables(slot: UInt64, hash: UInt64)
-    /// The same for the hash of the table's rows alone, at any recent slot.
+    /// Like `compareTables`, for the hash of the rows alone, at any recent slot.
     indirect case compareRows(slot: UInt64, hash: UInt64)
 
     package static func write(_ operation: some WriteOperation) -> Mutation { .write(operation.erased) }
 
-    /// The kinds that are no `OperationCode.kind` and no `TwoPhaseCommand.Kind`.
+    /// The kind bytes of mutations, except for those that `OperationCode.kind` and `TwoPhaseCommand.Kind` define.
     enum Kind: UInt8 {
         case openSession = 7
         case keepSession = 8
@@ -88,7 +88,7 @@ package enum Mutation: Sendable {
         }
     }
 
-    /// The feature level that a group needs before this command may enter its log. An older replica would stop at the command.
+    /// The feature level that a group needs before this command may enter its log. An older replica would halt on it.
     package var neededLevel: UInt16 {
         switch self {
         case .write(let write): write.code.level
@@ -119,7 +119,7 @@ package enum Mutation: Sendable {
         }
     }
 
-    /// The key by which the log shows the command. Empty if there is none.
+    /// The key that the ledger's views show for the command. Empty if there is none.
     var firstKey: Key {
         switch self {
         case .write(let write): write.firstKey
@@ -136,7 +136,7 @@ package enum Mutation: Sendable {
     /// Whether the command needs version 2 of the byte form of `SessionCommand`.
     package var hasLongFirstKey: Bool { firstKey.count > SessionCommand.keyBytesMax }
 
-    /// False for commands that free room or need none. A leader accepts those while a disk is full.
+    /// False for commands that free disk space or need none. A leader accepts those while a disk is full.
     package var needsDiskSpace: Bool {
         switch self {
         case .write(let write): !write.operation.onlyRemoves
@@ -161,7 +161,7 @@ package enum Mutation: Sendable {
         if case .twoPhase(.prepare(let prepare)) = self { Mutation.transaction(prepare.transaction).isFlush } else { isFlush }
     }
 
-    /// The keyspace notifications for a key that the mutation has written or removed.
+    /// The keyspace notifications for a key that the mutation wrote or removed.
     package func events(of key: Key, isRemoved: Bool, at time: UInt64) -> [KeyEvent] {
         switch self {
         case .write(let write): return write.operation.events(of: key, isRemoved: isRemoved, at: time)
@@ -169,7 +169,7 @@ package enum Mutation: Sendable {
             let last = transaction.writes.last { $0.keyUses.contains { $0.key == key && $0.access.contains(.write) } }
             return last.map { $0.events(of: key, isRemoved: isRemoved, at: time) } ?? [isRemoved ? .del : .string("set")]
         case .removeExpired: return [isRemoved ? KeyEvent("expired", "x") : .hash("hexpired")]
-        // Keys that move to another shard stay as they are for clients. Shared writes report their changes one by one.
+        // For clients, a key that moves to another shard has not changed. Shared writes report their changes one by one.
         case .transfer, .shared, .twoPhase, .procedure, .changeLibraries, .watchAbsent, .step, .resetClock, .cancel, .openSession,
             .keepSession, .compareTables, .compareRows:
             return []
@@ -263,7 +263,7 @@ package enum Mutation: Sendable {
         guard self.firstKey == firstKey else { throw .malformed("the first key of a command") }
     }
 
-    /// Refuses any other kind than that of a client's write.
+    /// Decodes a client's write. Throws for any other kind.
     static func write(kind: UInt8, firstKey: Key, restFrom reader: inout ByteReader) throws(CodingError) -> AnyWrite {
         let isCollection = kind == Kind.collection.rawValue
         let number = isCollection ? try reader.read(UInt8.self) : kind

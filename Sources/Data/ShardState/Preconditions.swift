@@ -2,16 +2,17 @@ package import DecreeCommands
 import DecreeHashing
 import DecreeRows
 
-/// What a script's effects rest on, besides the rows that it has read. From feature level 3 on it is the first command of their transaction.
+/// What a script's effects depend on, besides the rows that it read. From feature level 3 on, this is the first command of the transaction
+/// that holds those effects.
 ///
-/// Such a transaction is applied as of the script's time. If a condition fails, its session keeps no outcome, so the commands that were sent
-/// after it fail too, and all are sent again in their order.
+/// Such a transaction is applied at the script's time. If a condition fails, the session keeps no outcome. So the commands that were sent
+/// after it fail too, and all are resent in order.
 package struct Preconditions: Hashable, Sendable {
     /// The shard's time when the script began, in milliseconds since 1970.
     package let time: UInt64
-    /// The digest of the answer to `Query.keySet`, if the script has listed or counted keys.
+    /// The digest of the answer to `Query.keySet`, if the script listed or counted keys.
     package var keySet: UInt64?
-    /// The digest of the answer to `Query.libraries`, if the script has called a function.
+    /// The digest of the answer to `Query.libraries`, if the script called a function.
     package var libraries: UInt64?
 
     package init(time: UInt64) { self.time = time }

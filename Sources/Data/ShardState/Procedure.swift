@@ -2,10 +2,9 @@ package import DecreeCommands
 package import DecreeRESP
 package import DecreeRows
 
-/// Requests that the shard's leader carries out before the log has them: scripts, and transactions with scripts in them. The log gets a
-/// transaction with their effects.
+/// A script, or a transaction that contains scripts. The shard's leader runs it first, and then proposes a transaction with its effects.
 package struct Procedure: Hashable, Sendable {
-    /// What else its connection has in flight. That decides on its session.
+    /// What else the client's connection has in flight. This decides which session the procedure uses.
     package enum Position: UInt8, Sendable {
         /// Its pipeline has only procedures.
         case amongProcedures = 2
@@ -13,13 +12,13 @@ package struct Procedure: Hashable, Sendable {
         case amongCommands = 3
     }
 
-    /// The notes of feature level 6 that the client's node wants in the reply.
+    /// Extra information that the client's node wants in the reply. Needs feature level 6.
     package struct Notes: OptionSet, Hashable, Sendable {
         package let rawValue: UInt8
 
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-        /// Whether it could have been a read, and which request has published each message.
+        /// Whether the procedure could have run as a read, and which request published each message.
         package static let run = Notes(rawValue: 4)
         /// The commands of its scripts, for `MONITOR`.
         package static let calls = Notes(rawValue: 8)
@@ -27,9 +26,9 @@ package struct Procedure: Hashable, Sendable {
 
     /// A script that `EVALSHA` names in the requests.
     package struct Source: Hashable, Sendable {
-        /// In lower case.
+        /// The script's hash, in lower case.
         package let hash: Bytes
-        /// Nil on the way to a leader that probably has it.
+        /// The script's source. It is left out when the leader probably has it already.
         package var text: Bytes?
 
         package init(hash: Bytes, text: Bytes?) {
@@ -38,9 +37,9 @@ package struct Procedure: Hashable, Sendable {
         }
     }
 
-    /// Stands for the reply of a procedure whose writes have found no room. Any other reply has at least one byte.
+    /// A sentinel reply: the procedure's writes found the disk full. Any other reply has at least one byte.
     package static let diskFullReply: Bytes = []
-    /// The reply of a procedure that has needed a key of another shard, and so has done nothing. Its node runs it across shards instead.
+    /// The reply of a procedure that needed a key of another shard, and so did nothing. Its node then runs it across shards.
     package static let needsOtherShardReply = Bytes(
         "-CROSSSHARD the script uses keys of several shards: nothing was written\r\n".utf8)
 
@@ -49,34 +48,34 @@ package struct Procedure: Hashable, Sendable {
     /// A `ProcedureReply` without notes.
     package static func reply(error: String) -> Bytes { [0] + "-\(error)\r\n".utf8 }
 
-    /// The reply of a transaction that the leader has run: a `ProcedureReply` without notes, around the outcome's byte form.
+    /// The reply of a transaction that the leader ran: the encoded outcome, wrapped in a `ProcedureReply` without notes.
     package static func reply(outcome: Outcome) -> Bytes { [0] + outcome.bytes }
 
     package static func outcome(inReply reply: Bytes) -> Outcome? { try? Outcome(bytes: Bytes(reply.dropFirst())) }
 
-    /// What the client has watched.
+    /// The keys that the client watched.
     package let watched: [WatchedKey]
-    /// Each with its arguments, as the client has sent them.
+    /// The requests with their arguments, as the client sent them.
     package private(set) var requests: [CopiedArguments]
-    /// Each script once, however often it is called.
+    /// The scripts that the requests call, without duplicates.
     package var sources: [Source]
     /// The database that the client has selected.
     package let database: Database
-    /// The requests belong to one `MULTI`, so the reply is an array.
+    /// Whether the requests belong to one `MULTI`, so that the reply is an array.
     package let isTransaction: Bool
     /// The version of RESP in which the reply is written.
     package let replyVersion: UInt8
     /// The keys that the requests name.
     package let keys: [[UInt8]]
-    /// Whose rights the commands of scripts need. Nil if there is no limit to them.
+    /// The user whose permissions apply to the scripts' commands. Nil means no restrictions.
     package let user: [UInt8]?
     /// Nil below feature level 3. The byte form then has neither `sources` nor `notes`.
     package var position: Position?
     package var notes: Notes = []
-    /// Stands for a client that tracks keys. The reply then names it, and the keys that have been read. Nil below feature level 3.
+    /// Identifies a client that tracks keys. The reply then includes it, and the keys that were read. Nil below feature level 3.
     package var tracker: UInt64?
-    /// Its transaction changes the database, or has a command of feature level 4. Below that level, a leader would carry out only the other
-    /// requests. The byte form lacks this, since the client's node checks it.
+    /// Whether the transaction switches databases, or has a command of feature level 4. Below that level, a leader would run only the other
+    /// requests. It is not encoded, since the client's node checks it.
     package var needsFourthLevel: Bool = false
 
     package init(
@@ -105,7 +104,7 @@ package struct Procedure: Hashable, Sendable {
             }
     }
 
-    /// Leaves only the scripts' hashes. A replica that lacks a script refuses it, and the next attempt has the texts.
+    /// Keeps only the scripts' hashes. A replica that lacks a script refuses the procedure, and the retry includes the texts.
     package mutating func dropTexts() { sources = sources.map { Source(hash: $0.hash, text: nil) } }
 
     /// The form that release 0.2.0 reads, in which each call has its script's source.
@@ -125,11 +124,11 @@ package struct Procedure: Hashable, Sendable {
     }
 }
 
-/// The byte form: flags u8 (bit 0 transaction, bits 1 to 6 the database, bit 7 feature level 3), version u8, the optional user, keys, watched
-/// keys as in a transaction, count of requests, and each as a list. With bit 7 there follow the position u8, flags u8 (bit 1 a
-/// tracker, bits 2 and 3 the notes), that tracker u64, count of sources, and for each its hash and its optional text.
+/// The byte form: flags u8 (bit 0 transaction, bits 1 to 6 the database, bit 7 feature level 3), version u8, the optional user, keys,
+/// watched keys as in a transaction, count of requests, and each as a list. If bit 7 is set, these follow: the position u8, flags u8 (bit 1
+/// a tracker, bits 2 and 3 the notes), that tracker u64, count of sources, and for each its hash and its optional text.
 ///
-/// Releases up to 0.5.0 allow an answer without an entry by the position 1, and by bit 0 of the second flags. Both are ignored.
+/// Releases up to 0.5.0 use position 1, and bit 0 of the second flags, to allow an answer without a log entry. Both are ignored now.
 extension Procedure {
     private static let thirdLevelFlag: UInt8 = 0x80
 

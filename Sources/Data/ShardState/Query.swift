@@ -3,66 +3,67 @@ package import DecreeRows
 
 /// A command that changes nothing. Large cases are boxed, as in `Mutation`.
 ///
-/// The byte form is the version u8: 1, the kind u8, and the operands in their order, except where `Kind` says otherwise. Numbers are
-/// little-endian, and counts are varints. A key or a pattern is a count of bytes and the bytes; an optional one is 0, or its length + 1 and its
+/// The byte form is the version u8 (1), the kind u8, and the operands in order, except where `Kind` says otherwise. Numbers are
+/// little-endian, and counts are varints. A key or a pattern is its length and its bytes. An optional one is 0, or its length + 1 and its
 /// bytes.
 package enum Query: ByteForm, Sendable {
     case get(key: Key)
     /// Any other read of a client that names its keys.
     indirect case read(any ReadOperation)
-    /// Returns keys with row ids above `after`, ascending by row id. Looks at no more than `count` rows. `pattern` is a Redis glob. With `kind`, only
-    /// such keys. Without a database, returns those of all, as they are stored.
+    /// Returns keys with row ids above `after`, in order of row id. Examines at most `count` rows. `pattern` is a Redis glob, and `kind`
+    /// filters by type. With a nil database, it returns the keys of all databases in their stored form.
     indirect case scan(after: UInt64, count: Int, pattern: Bytes?, kind: KeyKind? = nil, in: Database? = .first)
-    /// How many keys the first database has.
+    /// The number of keys in database 0.
     case count
-    /// The same for each database.
+    /// The number of keys in each database.
     case databaseSizes
-    /// The same with their TTLs, as `KeyCounts`.
+    /// The numbers of keys and TTLs in each database, as `KeyCounts`.
     case keyCounts
     /// Returns a random key, drawn with `seed`. All keys are about equally likely.
     case randomKey(seed: UInt64, in: Database = .first)
-    /// For each key the slot of the command that wrote it last. If it does not exist, its version in `AbsentKeys`, or 0.
+    /// For each key, the slot of its last write. For an absent key, its version in `AbsentKeys`, or 0.
     case modifiedSlots(keys: [Key])
     /// A transaction that only reads.
     indirect case transaction(Transaction)
     /// The shard's function libraries, each in its byte form.
     case libraries
-    /// The rows of keys, as scripts need them: of each the value, the kind of collection (0 for a string), and when it expires (0 for never).
+    /// The rows of keys, for scripts: each one's value, kind of collection (0 for a string), and expiry time (0 for never).
     case rows(keys: [Key])
-    /// The answers to `rows` and `modifiedSlots` for keys that move, also if this shard does not serve them any more.
+    /// The answers to `rows` and `modifiedSlots` for keys that are being transferred, even if this shard no longer serves them.
     case movingRows(keys: [Key])
     /// The transfers of the shard's keys, each in its byte form.
     case transfers
     /// The subkey and the value of each element.
     indirect case elements(of: UInt64, ElementRange, limit: Int)
-    /// Only as the first command of a script's effects. It answers nothing.
+    /// Valid only as the first command of a script's effects. It returns nothing.
     indirect case preconditions(Preconditions)
-    /// The largest id of a row, and the number of rows. One of them changes whenever a key comes or goes.
+    /// The largest row id, and the number of rows. Creating or deleting a key changes at least one of them.
     case keySet
     /// The shard's `AbsentKeys`, in their byte form.
     case absentKeys
     /// A slot at or above all that were chosen before the request. The leader answers it, not the table.
     case logEnd
 
-    /// For each command the byte form of its outcome, which is `deferred` until it has finished. Nil if the shard knows nothing of it.
+    /// Each command's encoded outcome: `deferred` if it has not finished, or nil if the shard does not know the command.
     case deferredOutcomes([CommandID])
-    /// A read of a transaction across shards.
+    /// A read by a cross-shard transaction.
     indirect case part(PartRead)
     /// The procedure's reply as a value, or `ScriptRead.needsEntry`.
     indirect case script(ScriptRead)
 
-    /// Whether its operands alone make it too much work for the table's thread.
+    /// Whether its operands alone show that it is too much work for the table's thread.
     package var isLong: Bool { if case .read(let read) = self { read.isLong } else { false } }
 
     package static let version: UInt8 = 1
 
-    /// The kinds that are no `OperationCode.kind`. Those from 9 on need feature level 2, and those from 29 on level 3.
+    /// The kind bytes of queries, except for those that `OperationCode.kind` defines. Kinds from 9 up need feature level 2, and from 29 up
+    /// level 3.
     private enum Kind: UInt8 {
         case get = 1
-        /// Of all kinds of keys in the first database, so it ends with the pattern.
+        /// A scan of database 0 without a type filter. The encoding ends with the pattern.
         case scan = 6
         case count = 7
-        /// Of the first database, so it has only the seed.
+        /// For database 0. The encoding has only the seed.
         case randomKey = 8
         case modifiedSlots = 15
         case transaction = 16
@@ -88,7 +89,7 @@ package enum Query: ByteForm, Sendable {
         case logEnd = 36
         /// Needs feature level 4.
         case keyCounts = 40
-        /// Below feature level 6, the shard's client answers it itself.
+        /// Below feature level 6, the shard's client answers this query itself.
         case script = 41
     }
 
@@ -120,8 +121,8 @@ package enum Query: ByteForm, Sendable {
         return kind.rawValue
     }
 
-    /// False for what a node asks for its own work: for a split, a script or its blocked clients. Such a read relies on being answered by its
-    /// own table, in order with the changes that the table reports.
+    /// False for a node's internal reads: for a split, a script or its blocked clients. Those must be answered by the node's own table, in
+    /// order with the changes that the table reports.
     package var isOfClient: Bool {
         switch self {
         case .get, .count, .randomKey, .scan(_, _, _, _, _?), .part: true
@@ -132,7 +133,7 @@ package enum Query: ByteForm, Sendable {
         }
     }
 
-    /// Whether the holder of a read lease must leave the query to the leader, which does more for it than to read its table.
+    /// Whether a follower with a read lease must leave the query to the leader, because answering it takes more than reading the table.
     package var needsLeader: Bool {
         switch self {
         case .get, .scan, .count, .databaseSizes, .keyCounts, .randomKey, .transaction, .libraries, .transfers, .script: false
@@ -142,10 +143,11 @@ package enum Query: ByteForm, Sendable {
         }
     }
 
-    /// A leader answers this with the group's feature level from level 4 on. Older releases can read it, and answer with an empty list.
+    /// Asks for the group's feature level. A leader answers with it from level 4 on. Older releases can decode it, and answer with an empty
+    /// list.
     package static let featureLevel: Query = .modifiedSlots(keys: [])
 
-    /// The feature level at which every node that may lead can answer the query.
+    /// The feature level from which every possible leader can answer the query.
     package var neededLevel: UInt16 {
         if case .read(let read) = self { return read.code.level }
         if case .transaction(let transaction) = self { return transaction.commands.reduce(2) { max($0, $1.operation?.code.level ?? 2) } }

@@ -5,14 +5,14 @@ package import DecreeRows
 package struct ReferenceTable: Hashable, Sendable {
     package private(set) var machine: StateMachine
     package private(set) var rows = MemoryRows()
-    /// 0 before the first command.
+    /// The last applied slot, or 0 before the first command.
     package private(set) var appliedUpTo: UInt64 = 0
 
     package init(machine: StateMachine = StateMachine()) { self.machine = machine }
 
     package var sessions: Sessions { machine.sessions }
 
-    /// Slots ascend. Slots without a command are left out.
+    /// Applies a command. Slots must ascend, and those without a command are skipped.
     @discardableResult
     package mutating func apply(
         _ command: SessionCommand, slot: UInt64, stamp: UInt64, report: (ApplyEvent, inout MemoryRows) throws -> Void = { _, _ in }

@@ -1,12 +1,12 @@
 package import DecreeCommands
 
-/// The commands of a log entry that did not happen: they have failed, their condition did not hold, or the entry is a repetition.
+/// The commands of a log entry that had no effect: they failed, their condition did not hold, or the entry is a duplicate.
 package enum RefusedCommands: Hashable, Sendable {
     case all
     /// Positions in a transaction, ascending.
     case commands([Int])
 
-    /// Bounds what a table records for one entry.
+    /// Limits how many positions a table records for one entry.
     private static let positionsMax = 100
 
     /// Nil if nothing was refused, or if the command is deferred.
@@ -38,7 +38,7 @@ package enum RefusedCommands: Hashable, Sendable {
 }
 
 extension Outcome {
-    /// Whether the command with this outcome has had no effect.
+    /// Whether the command with this outcome had no effect.
     package var isRefusal: Bool {
         switch self {
         case .failed(.deferred): false

@@ -1,18 +1,18 @@
 package import DecreeCommands
 package import DecreeRows
 
-/// A procedure that its node expects to write nothing, and so sends as a query (docs/internals/scripts.md).
+/// A procedure that its node expects to be read-only, and so sends as a query (docs/internals/scripts.md).
 package struct ScriptRead: Sendable {
-    /// A step is about one instruction of Lua.
+    /// `stepCount` is roughly the number of Lua instructions that ran.
     package typealias Answer = (outcome: Outcome, stepCount: Int)
-    /// Gets the shard's time, and throws only the errors of the rows.
+    /// Runs the procedure at the shard's `time`. Throws only the errors of the rows.
     package typealias Run = @Sendable (any ReadableRows, StateMachine, _ time: UInt64) throws -> Answer
 
-    /// The answer for a procedure that can't be a read. Nothing has happened.
+    /// The answer if the procedure can't run as a read, and needs a log entry. It had no effect.
     package static let needsEntry: Outcome = .failed(.conflict)
 
     package let procedure: Procedure
-    /// The replica that takes the query sets this, since a table has no Lua.
+    /// Set by the replica that receives the query, since the table has no Lua interpreter.
     package let run: Run
 
     package init(_ procedure: Procedure, run: @escaping Run = { _, _, _ in (needsEntry, 0) }) {

@@ -1,7 +1,7 @@
 package import DecreeCommands
 package import DecreeRows
 
-/// A message about a shard between two nodes: from its client to its leader, back, or between its replicas.
+/// A message about a shard between two nodes: between the shard's client and its leader, or between its replicas.
 package enum ServiceMessage: Hashable, Sendable {
     /// Asks the leader to propose this `SessionCommand`, given in its byte form. `previous` is the sequence sent just before it, or 0 at
     /// the start of a run. A leader that has not proposed `previous` refuses the command, so that one session's commands stay in order.
@@ -10,45 +10,46 @@ package enum ServiceMessage: Hashable, Sendable {
     case outcome(session: SessionID, sequence: UInt64, Outcome)
     /// The sender of this message did not propose the command.
     case refused(session: SessionID, sequence: UInt64, Refusal)
-    /// The leader has the command, which waits there. Later commands of other connections pass it.
+    /// The command is waiting at the leader. Later commands of other connections overtake it.
     case waiting(session: SessionID, sequence: UInt64)
     /// The group has reached this feature level. For nodes without a replica.
     case level(UInt16)
-    /// The queries of one `connection` are read in their order, and those of connection 0 in any. Without one, all of the sender's are in order.
+    /// Queries with the same `connection` run in order, except that those of connection 0 run in any order. With nil, all of the sender's
+    /// queries run in order.
     case query(token: UInt64, Query, connection: UInt64? = nil)
     case answer(token: UInt64, Outcome)
     case queryRefused(token: UInt64, Refusal)
-    /// The answer has `byteCount` bytes, which is more than a message may have.
+    /// The answer has `byteCount` bytes, which exceeds the maximum size of a message.
     case answerTooLarge(token: UInt64, byteCount: UInt64)
     indirect case snapshotWanted(SnapshotRequest)
     indirect case snapshotChunk(SnapshotChunk)
     /// The sender has no snapshot at the requested slot or above, and is not making one. Another replica may have one.
     case snapshotUnavailable
-    /// The sender is making a snapshot for the receiver, and has got further since it last said so.
+    /// The sender is making a snapshot for the receiver, and has made progress since its last such message.
     case snapshotInProgress
-    /// Tells the leader the hash of a follower's table at one slot. `isCopy`: the table came from a peer, and no quorum has had the same
-    /// since.
+    /// Tells the leader the hash of a follower's table at one slot. `isCopy` means that the table was copied from a peer, and no quorum has
+    /// confirmed its hash since.
     case tableHash(slot: UInt64, hash: UInt64, isCopy: Bool)
     /// Asks for the hash of the receiver's rows at this slot. The receiver answers with `rowsHash` if it knows the hash.
     case rowsHashWanted(slot: UInt64)
     case rowsHash(slot: UInt64, hash: UInt64, isCopy: Bool)
-    /// The sender has no replica of the shard. The answer to the introduction of a replica.
+    /// The sender has no replica of the shard. Sent in reply to a replica's introduction.
     case noReplica
-    /// The sender leads the shard from now on. For nodes without a replica, which no heartbeat tells so.
+    /// The sender is now the shard's leader. For nodes without a replica, which do not learn that from heartbeats.
     case leads
-    /// Asks a member of the group to tell the sender for a while which keys change.
+    /// Subscribes the sender, for a limited time, to the key changes of a member of the group.
     case changesWanted
-    /// What an applied command has changed; nil if any key may have changed. The numbers ascend by one, so that the receiver notices a gap. An
-    /// answer without changes has the number of the message before it.
+    /// What an applied command changed, or nil if any key may have changed. Messages are numbered consecutively, so that the receiver can
+    /// detect a gap. An answer without changes repeats the previous number.
     indirect case changes(number: UInt64, KeyChanges?)
 }
 
 package enum Refusal: Hashable, Sendable {
-    /// The sender does not lead. Names the node that it takes for the leader, if it knows one.
+    /// The sender is not the leader. Names the node that it believes to be the leader, if any.
     case notLeader(UInt16?)
     /// A limit has been reached.
     case busy
-    /// The leader or a majority has no room on its disks.
+    /// The leader or a majority is out of disk space.
     case diskFull
 }
 
@@ -60,7 +61,7 @@ extension ServiceMessage {
         }
     }
 
-    /// The feature level that its receiver has to support. An older program would end the stream at it, and does without it.
+    /// The feature level that the receiver must support. An older release would close the stream on this message, and works without it.
     package var neededLevel: UInt16 {
         switch self {
         case .waiting, .level: 4
@@ -70,18 +71,19 @@ extension ServiceMessage {
         }
     }
 
-    /// The largest answer that a node of release 0.2.0 takes.
+    /// The largest answer that a node of release 0.2.0 accepts.
     package static let earlierAnswerBytesMax: Int = 15 << 20
 
-    /// What a node below feature level 3 gets instead, since it would end the stream at an outcome that it does not know. It may have no replica
-    /// of the shard, and so not hold the level down. Nil if it gets nothing: it asks again, and takes a late outcome like any other.
+    /// The replacement message for a node below feature level 3, which would close the stream on an unknown outcome. Such a node may have
+    /// no replica of the shard, so it does not hold the group's level down. Nil means to send nothing: the node asks again, and handles a
+    /// late outcome like any other.
     package var forEarlierRelease: ServiceMessage? {
         switch self {
         case .outcome(_, _, .failed(.deferred)), .outcome(_, _, .failed(.locked)): nil
         case .outcome(let session, let sequence, .failed(.undecided)):
             .outcome(session: session, sequence: sequence, .failed(.expiryPending))
         case .answer(let token, .failed(.undecided)): .queryRefused(token: token, .busy)
-        // The answer to this one tells the coordinator that the shard takes no part in transactions yet.
+        // The answer to `count` tells the coordinator that the shard does not take part in transactions yet.
         case .query(let token, .part, _): .query(token: token, .count)
         case .answer(let token, .failed(.locked)): .queryRefused(token: token, .notLeader(nil))
         case .answer(let token, let outcome) where outcome.byteCount > Self.earlierAnswerBytesMax:

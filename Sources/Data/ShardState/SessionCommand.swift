@@ -8,12 +8,12 @@ package struct SessionCommand: Hashable, Sendable {
     package let sequence: UInt64
     /// The client has its answers to all sequences below this one, so their outcomes may be forgotten.
     package let answeredBelow: UInt64
-    /// The sequence of the command that has to come before this one, or 0. From feature level 4 on that is the last unanswered command of the
-    /// same connection, and before that of the whole session. A new leader may find this command in the
-    /// log of an earlier leader, without the one before it. Then this command is not applied.
+    /// The sequence of the command that must be applied before this one, or 0. From feature level 4 on it is the last unanswered command of
+    /// the same connection, and below that of the whole session. If a new leader finds this command in an earlier leader's log without its
+    /// predecessor, this command is not applied.
     package let previous: UInt64
-    /// Whether it also waits for as long as `previous` waits for a transaction across shards. From feature level 7 on, a node marks the
-    /// commands of its clients.
+    /// Whether this command also waits while `previous` waits for a cross-shard transaction. From feature level 7 on, a node sets it on its
+    /// clients' commands.
     package let isOrdered: Bool
     package let mutation: Mutation
     /// The group's time, which the leader adds to a command whose effect depends on it. In milliseconds since 1970; 0 for other commands.
@@ -24,10 +24,11 @@ package struct SessionCommand: Hashable, Sendable {
     /// The `Work` that the entry itself may do; further steps do the rest. From feature level 3 on, the leader adds it to all commands that
     /// can be long.
     package let workMax: UInt16?
-    /// From feature level 4 on, the leader marks the commands that have both limits, and from level 7 on also `FLUSHDB`.
+    /// The feature level whose rules apply. From level 4 on, the leader sets it on commands that have both limits, and from level 7 on also
+    /// on `FLUSHDB`.
     package let rules: EntryRules
-    /// Whether opening this session may close another one, if the shard has as many as it takes. From feature level 7 on, the leader marks
-    /// each `openSession`.
+    /// Whether opening this session may close another one when the shard is at its session limit. From feature level 7 on, the leader sets
+    /// it on each `openSession`.
     package private(set) var mayCloseAnotherSession = false
 
     package init(
@@ -46,16 +47,16 @@ package struct SessionCommand: Hashable, Sendable {
         self.rules = rules
     }
 
-    /// The command that this one has to wait with, if any.
+    /// The predecessor that this command must not overtake, if any.
     package var orderedPredecessor: CommandID? { isOrdered && previous != 0 ? CommandID(session: session, sequence: previous) : nil }
 
-    /// Bounds a transaction that can't take steps, since all other keys of the shard wait for it. With the usual `workMax` this is 1.5
-    /// million units. Nil below feature level 7.
+    /// Returns the work limit for a transaction that can't run in steps, and so blocks all other keys of the shard. With the usual
+    /// `workMax` it is 1.5 million units. Nil below feature level 7.
     func makeLimitOfUndividedWork() -> WorkLimit? {
         rules >= .seventh ? workMax.map { WorkLimit(64 * Int($0), countsWholeStrings: false, countsKeptBytes: true) } : nil
     }
 
-    /// Below feature level 3 such a transaction is like any other.
+    /// Whether the command holds a pipeline's reads. Always false below feature level 3, where such a transaction is like any other.
     var isPipelinedRead: Bool {
         if answerBytesMax != nil, case .transaction(let transaction) = mutation { transaction.isPipelinedRead } else { false }
     }
@@ -76,28 +77,29 @@ package struct SessionCommand: Hashable, Sendable {
 ///     12 + k  8     sequence
 ///     20 + k  8     answeredBelow
 ///     28 + k  8     previous; its highest bit is `isOrdered`
-///     36 + k        the rest: the operands without the first key. For a client's write, `OperandCoder` describes them; for the other kinds,
-///                   `Mutation`. A count is a varint, and a value or a further key is a count of bytes and the bytes.
+///     36 + k        the rest: the operands without the first key. `OperandCoder` describes them for a client's write, and `Mutation` for
+///                   the other kinds. A count is a varint, and a value or a further key is its length and its bytes.
 ///
 /// The ledger's views read this form, in SQL (`migrations/ledger`).
 ///
-/// A command whose effect depends on time ends with the group's time, u64, in milliseconds since 1970. Clients send 0, and the leader writes the time over it.
-/// From feature level 3 on, the leader inserts `answerBytesMax`, u32, before the time of a transaction, of shared writes, or of a command on collections.
-/// `workMax`, u16, follows it, or else the operands. From feature level 4 on, the level, u8, follows the two.
-/// From feature level 7 on, it also follows the `workMax` of a `FLUSHDB`.
-/// From feature level 7 on, the leader appends the byte 7 to `openSession`, for `mayCloseAnotherSession`.
+/// The leader appends or fills in these fields after the operands, in this order:
+/// - `answerBytesMax`, u32: from feature level 3 on, for transactions, shared writes and commands on collections.
+/// - `workMax`, u16: from level 3 on.
+/// - The level, u8: from level 4 on if both limits are there, and from level 7 on also after the `workMax` of a `FLUSHDB`.
+/// - The group's time, u64, in milliseconds since 1970, if the command's effect depends on it. Clients send 0.
+/// - The byte 7, for `mayCloseAnotherSession`: from level 7 on, for `openSession`.
 ///
-/// Version 2 needs feature level 3, and is only for a first key of more than 65,535 bytes. It has k = 0, and the key precedes the rest, as a
-/// count of bytes and the bytes.
+/// Version 2 needs feature level 3, and is only for a first key of more than 65,535 bytes. It has k = 0, and the key precedes the rest, as
+/// its length and its bytes.
 extension SessionCommand: ByteForm {
     package static let version: UInt8 = 1
     private static let longKeyVersion: UInt8 = 2
     private static let orderedBit: UInt64 = 1 << 63
     private static let mayCloseSessionMark: UInt8 = 7
-    /// The longest first key of version 1. A database's mark can make a stored key longer.
+    /// The maximum length of the first key in version 1. A database suffix can make a stored key longer than this.
     package static let keyBytesMax = Int(UInt16.max)
 
-    /// Where `SharedWrites` begin. Their entry has no first key.
+    /// The offset of `SharedWrites` in an entry. It is fixed, since such an entry has no first key.
     private static let sharedOffset = 36
     private static let limitByteCount = MemoryLayout<UInt32>.size
     private static let workByteCount: Int = MemoryLayout<UInt16>.size
@@ -181,12 +183,12 @@ extension SessionCommand: ByteForm {
         }
     }
 
-    /// How many commands an entry counts for in limits. A malformed one counts too.
+    /// How many commands an entry counts as against limits. A malformed entry counts as at least one.
     package static func commandCount(in bytes: [UInt8]) -> Int { isShared(bytes) ? max(1, Int(bytes[sharedOffset])) : 1 }
 
     private static func isShared(_ bytes: [UInt8]) -> Bool { bytes.count > sharedOffset && bytes[1] == Mutation.Kind.shared.rawValue }
 
-    /// Reads that one field; nil if it is empty.
+    /// Returns the first key without decoding the rest, or nil if it is empty.
     private static func firstKey(in bytes: [UInt8]) -> ArraySlice<UInt8>? {
         let count = bytes.count > 4 ? Int(bytes[2]) << 8 | Int(bytes[3]) : 0
         return count > 0 ? bytes[4...].prefix(count) : nil
@@ -195,7 +197,7 @@ extension SessionCommand: ByteForm {
     /// Whether the leader has to add limits to the command, from feature level 3 on.
     package static func needsLimits(_ bytes: [UInt8]) -> Bool { bytes.count > timeByteCount && takesSteps(kind: bytes[1]) }
 
-    /// Requires that `needsLimits`, and that the command has none yet.
+    /// Inserts the limits into an encoded command. Requires that `needsLimits`, and that the command has none yet.
     package static func add(answerBytesMax: UInt32, workMax: UInt16, rules: EntryRules, to bytes: inout [UInt8]) {
         func insert(_ limit: UnsafeRawBufferPointer) {
             bytes.insert(contentsOf: limit, at: bytes.count - (needsTime(bytes) ? timeByteCount : 0))
@@ -210,7 +212,7 @@ extension SessionCommand: ByteForm {
         withUnsafeBytes(of: all.littleEndian) { insert(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
     }
 
-    /// Whether the leader has to carry the command out, instead of proposing it as it is.
+    /// Whether the leader must run the command itself, instead of proposing it as it is.
     package static func isProcedure(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == Mutation.Kind.procedure.rawValue }
 
     /// Whether it is a transaction that only reads.
@@ -232,7 +234,7 @@ extension SessionCommand: ByteForm {
     /// Whether the leader has to write the time of the wall clocks into the command.
     package static func isClockReset(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == Mutation.Kind.resetClock.rawValue }
 
-    /// Requires that `isClockReset`, and that the command has no limits yet.
+    /// Overwrites the wall time of an encoded clock reset. Requires that `isClockReset`, and that the command has no limits yet.
     package static func write(wallTime: UInt64, into bytes: inout [UInt8]) {
         let end: Int = bytes.count - timeByteCount
         withUnsafeBytes(of: wallTime.littleEndian) { bytes.replaceSubrange(end - $0.count..<end, with: $0) }
@@ -241,13 +243,13 @@ extension SessionCommand: ByteForm {
     /// Whether the leader has to write the group's time into the command before it proposes it.
     package static func needsTime(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && hasTime(kind: bytes[1]) }
 
-    /// Reads that one field; 0 for a command without it.
+    /// Returns the command's time without decoding the rest, or 0 if it has none.
     package static func time(in bytes: [UInt8]) -> UInt64 {
         guard bytes.count > timeByteCount, needsTime(bytes) else { return 0 }
         return bytes.withUnsafeBytes { UInt64(littleEndian: $0.loadUnaligned(fromByteOffset: $0.count - timeByteCount, as: UInt64.self)) }
     }
 
-    /// Requires that `needsTime`.
+    /// Overwrites the time of an encoded command. Requires that `needsTime`.
     package static func write(time: UInt64, into bytes: inout [UInt8]) {
         withUnsafeBytes(of: time.littleEndian) { bytes.replaceSubrange(bytes.count - $0.count..<bytes.count, with: $0) }
     }
@@ -256,16 +258,18 @@ extension SessionCommand: ByteForm {
     /// would stop the other replicas.
     package static func isReadable(_ bytes: [UInt8], atLevel level: UInt16) -> Bool {
         guard let command = try? SessionCommand(bytes: bytes) else { return false }
-        // The leader adds the limits and marks. Second ones would make the entry unreadable.
+        // The leader adds the limits and marks. If the command already had them, the duplicates would make the entry unreadable.
         return command.answerBytesMax == nil && command.workMax == nil && !command.mayCloseAnotherSession
             && command.mutation.neededLevel <= level
             && (level >= 3 || !hasLongKey(bytes)) && (level >= 7 || !command.isOrdered)
     }
 
-    /// False for commands that free room or need none: deletes, and a session's own commands. A leader accepts these while a disk is full.
+    /// False for commands that free disk space or need none: deletes, and a session's own commands. A leader accepts these while a disk is
+    /// full.
     package static func needsDiskSpace(_ bytes: [UInt8]) -> Bool { (try? SessionCommand(bytes: bytes))?.mutation.needsDiskSpace ?? true }
 
-    /// Whether the command is a `FLUSHDB` that carries a mark, though it has no limit on its answer. Release 0.6.0 can't read that form.
+    /// Whether the command is a `FLUSHDB` that carries a feature level, although it has no answer limit. Release 0.6.0 can't read that
+    /// form.
     private static func isMarkedFlush(kind: UInt8, rules: EntryRules) -> Bool { kind == Flush.oneDatabaseKind && rules >= .seventh }
 
     static func hasAnswerLimit(kind: UInt8) -> Bool {
@@ -286,7 +290,7 @@ extension SessionCommand: ByteForm {
         hasTimeAndSteps(ownKind: kind) ?? Catalog.write(kind, isCollection: false)?.code.hasTime
     }
 
-    /// Nil for the kind of a client's write.
+    /// Whether a kind that the shard itself defines has a time and takes steps. Nil for the kinds that `Catalog` defines.
     private static func hasTimeAndSteps(ownKind kind: UInt8) -> Bool? {
         hasAnswerLimit(kind: kind)
             ? true : Mutation.Kind(rawValue: kind).map { $0 == .removeExpired || $0 == .skippingRemoval || $0 == .resetClock }

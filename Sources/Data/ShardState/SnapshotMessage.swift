@@ -1,14 +1,14 @@
-/// Asks for a piece of a snapshot. The receiver pulls, so it gets no more than it can store, and continues where a connection broke.
+/// Requests a chunk of a snapshot. The receiver pulls, so it gets no more than it can store, and can resume after a broken connection.
 package struct SnapshotRequest: Hashable, Sendable {
-    /// The lowest slot at which a snapshot is of use.
+    /// The lowest slot at which a snapshot is useful to the requester.
     package let atLeast: UInt64
-    /// The snapshot that is being received; 0 at the beginning, when any snapshot will do.
+    /// The slot of the snapshot that is being received. It is 0 in the first request, when any snapshot will do.
     package let slot: UInt64
-    /// Where the requested piece begins, in bytes.
+    /// The byte offset of the requested chunk.
     package let offset: UInt64
-    /// The feature level that the requesting program supports. It can't read the file of a program that supports a higher one.
+    /// The feature level that the requester's program supports. It can't read a file from a program that supports a higher one.
     package let supportedLevel: UInt16
-    /// A witness wants no rows, only where its log begins.
+    /// Whether the requester is a witness, which needs no rows, only the slot at which its log begins.
     package let isOfWitness: Bool
 
     package init(atLeast: UInt64, slot: UInt64, offset: UInt64, supportedLevel: UInt16, isOfWitness: Bool = false) {
@@ -20,9 +20,9 @@ package struct SnapshotRequest: Hashable, Sendable {
     }
 }
 
-/// A piece of a snapshot's file, with the size and hash of the whole file.
+/// A chunk of a snapshot file, with the size and hash of the whole file.
 package struct SnapshotChunk: Hashable, Sendable {
-    /// All pieces but the last have this size.
+    /// All chunks but the last have this size.
     package static let bytesMax = 256 << 10
 
     package let slot: UInt64

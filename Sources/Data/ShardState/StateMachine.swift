@@ -1,14 +1,15 @@
 package import DecreeCommands
 package import DecreeRows
 
-/// Applies the log's commands to a shard's rows, and answers queries from them. Given the same slots and stamps, the result is the same on every
-/// replica.
+/// Applies the log's commands to a shard's rows, and answers queries from them. Given the same slots and stamps, the result is the same on
+/// every replica.
 ///
 /// All errors come from `rows`, and leave the state unusable: the caller has to stop, and start again from what is durable.
 package struct StateMachine: Hashable, Sendable {
-    /// The longest value that a command makes, in bytes: Redis's 512 MiB. A cluster's own limit is lower, and comes with the command.
+    /// The maximum length of a value that a command creates: Redis's 512 MiB. A cluster's own limit is lower, and comes with the command.
     package static let valueBytesMax: Int = 512 << 20
-    /// Waiting commands would have shared a batch if they had not been deferred. So a step may do this many times its work for them.
+    /// A step may spend this multiple of its `workMax` on waiting commands, since they would have shared a batch had they not been
+    /// deferred.
     private static let waitingShare: Int = 4
     private static let preparedBytesOfUnit: Int = 4
 
@@ -40,7 +41,8 @@ package struct StateMachine: Hashable, Sendable {
 
     // MARK: The log
 
-    /// `stamp` is the log entry's, in milliseconds. A command that has been applied before changes nothing, and has the same outcome.
+    /// Applies one log entry. `stamp` is the entry's, in milliseconds. A duplicate command changes nothing, and returns its earlier
+    /// outcome.
     package mutating func apply<Base: Rows>(
         _ command: SessionCommand, slot: UInt64, stamp: UInt64, to rows: inout Base,
         report: (ApplyEvent, inout Base) throws -> Void = { _, _ in }
@@ -53,7 +55,7 @@ package struct StateMachine: Hashable, Sendable {
         case .step(let workMax, let unlocksFlushes):
             if unlocksFlushes, deferred.unlockFlushes(lastID: rows.largestID) {
                 rows.hide(deferred.flushedRows)
-                // This wakes the scripts that have met the lock.
+                // Wake the scripts that are waiting for the flush's lock.
                 try report(.finished(command.id, .done), &rows)
             }
             try step(workMax: workMax, continuesOne: true, slot: slot, stamp: stamp, on: &rows, report: report)
@@ -89,7 +91,7 @@ package struct StateMachine: Hashable, Sendable {
         }
     }
 
-    /// Nil if no deferred command is in the command's way.
+    /// Defers or refuses the command if deferred commands block it, and returns that outcome. Returns nil if it can run now.
     private mutating func holdBack(_ command: SessionCommand, slot: UInt64, at time: UInt64) -> Outcome? {
         if case .transfer(let transfer) = command.mutation { return blocker(to: transfer).map(Outcome.failed) }
         if case .resetClock = command.mutation { return deferClockReset(command, slot: slot, at: time) }
@@ -99,7 +101,7 @@ package struct StateMachine: Hashable, Sendable {
         guard followsWaiter || deferred.overlap(readWriteSet) && interpreter.serves(command.mutation, rules: command.rules) else {
             return nil
         }
-        // If a script's conditions fail, the commands behind it have to fail too. That can't be decided later.
+        // A script can't be deferred: if its conditions fail, the commands behind it must fail too, and that can't be decided later.
         if case .transaction(let transaction) = command.mutation, transaction.preconditions != nil { return .failed(.outOfOrder) }
         guard followsWaiter || !deferred.parts.stall(readWriteSet) else { return .failed(.undecided) }
         guard !deferred.isFull else { return .failed(.outOfOrder) }
@@ -115,17 +117,18 @@ package struct StateMachine: Hashable, Sendable {
         return .failed(.deferred)
     }
 
-    /// A hand-over does not wait for transactions that are only queued for its keys. They have promised nothing here, and try again.
+    /// On a handover of keys, refuses the transactions that are only queued for those keys, instead of waiting for them. They have promised
+    /// nothing in this shard, and will retry.
     private mutating func refuseLockRequests<Base: Rows>(
         for transfer: TransferCommand, stamp: UInt64, _ rows: inout Base, _ report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
         guard case .handOver = transfer.step, let keys = transfers[transfer.link]?.keys else { return }
-        // After a conflict a coordinator would come back at once, and lock more.
+        // Answer `outdated`: after `conflict`, a coordinator would retry immediately, and lock more keys.
         let outcome: Outcome = Vote.outdated(floor: deferred.parts.floor).outcome
         try refuse(deferred.takeLockRequests(in: keys), with: outcome, stamp: stamp, &rows, report)
     }
 
-    /// The commands have waited, and have been taken out before they began.
+    /// Reports and records the refusal of waiting commands that were removed before they started.
     private mutating func refuse<Base: Rows>(
         _ commands: [DeferredCommand], with outcome: Outcome, stamp: UInt64, _ rows: inout Base,
         _ report: (ApplyEvent, inout Base) throws -> Void
@@ -134,7 +137,7 @@ package struct StateMachine: Hashable, Sendable {
             let whole = refused.outcome(endingWith: outcome)
             try report(.finished(refused.command.id, whole), &rows)
             try report(.refused(RefusedCommands(of: refused.command.mutation, whole) ?? .all, slot: refused.slot), &rows)
-            // This wakes the reads that have waited behind a request for locks.
+            // Wake the reads that waited behind the lock request.
             if case .twoPhase(let step) = refused.command.mutation, let id = step.id {
                 try report(.part(id, deferred.parts[id]?.open), &rows)
             }
@@ -147,7 +150,7 @@ package struct StateMachine: Hashable, Sendable {
         case .handOver, .merge(_, .handOver):
             guard let keys = transfers[command.link]?.keys, deferred.use(keys) else { return nil }
             return deferred.parts.stall(keys) ? .undecided : .locked
-        // A flush that has begun would delete the copy, and a command that lists keys must not see their count change.
+        // A running flush would delete the copied rows, and a command that lists keys must not see their count change.
         case .merge(_, .prepare), .merge(_, .clear), .merge(_, .put): return deferred.useWholeDatabase ? .locked : nil
         // A copy would mix expiry times from before and after the reset.
         case .begin, .merge(_, .begin), .prepare: return deferred.hasClockReset ? .locked : nil
@@ -193,7 +196,8 @@ package struct StateMachine: Hashable, Sendable {
         return .failed(.deferred)
     }
 
-    /// Below feature level 4, the keys that are in use wait together. So one that stays locked holds up the others.
+    /// Removes expired keys that are not in use. Below feature level 4, those in use are deferred together, so one that stays locked delays
+    /// the others.
     private mutating func removeExpired(_ keys: [Key], skipsUsed: Bool, _ command: SessionCommand, slot: UInt64, on rows: inout some Rows)
         throws -> Outcome
     {
@@ -206,7 +210,7 @@ package struct StateMachine: Hashable, Sendable {
         let limit = command.workMax.map { WorkLimit(Int($0)) }
         guard !used.isEmpty else { return try interpreter.perform(command, slot: slot, on: &rows, limit: limit) }
         let outcome: Outcome = try interpreter.perform(removal(keys.filter { !deferred.use($0) }), slot: slot, on: &rows, limit: limit)
-        // The leader counts the entries that are not answered `done`.
+        // Avoid `done`, since the leader counts only the entries that have another outcome.
         if skipsUsed { return outcome == .done ? .integer(0) : outcome }
         deferred.add(DeferredCommand(removal(used), slot: slot, CommandProgress(time: rows.time)))
         return .failed(.deferred)
@@ -227,7 +231,7 @@ package struct StateMachine: Hashable, Sendable {
         let outcome: Outcome = try participant.perform(&deferred, &interpreter, on: &rows, report: report)
         if case .fresh(let index)? = admission { sessions.keep(outcome, of: command, at: index) }
         if let refusal = RefusedCommands(of: command.mutation, outcome) { try report(.refused(refusal, slot: participant.slot), &rows) }
-        // A step of their own would cost the waiting commands another commit.
+        // Start the waiting commands now. A separate step would cost them another commit.
         if hadPart {
             deferred.unlocked(at: rows.time)
             try step(workMax: command.workMax ?? .max, continuesOne: false, slot: participant.slot, stamp: stamp, on: &rows, report: report)
@@ -257,7 +261,7 @@ package struct StateMachine: Hashable, Sendable {
         let offset: ClockOffset = clockOffset
         var finishedReset: UInt64?
         func reset(_ next: inout DeferredCommand, by milliseconds: UInt64) throws -> Bool {
-            // The first turn only takes the lock. So a reset never ends among waiting commands that have the former time.
+            // The first turn only takes the lock. So a reset never finishes in `beginWaiting`, among commands that still have the old time.
             guard exchange(&next.progress.lastStep, with: slot) != 0 else { return false }
             next.progress.write.workLeft = workMax
             let isDone: Bool = try TimeShift(milliseconds: milliseconds).proceed(&next.progress.write, on: &rows)
@@ -269,7 +273,7 @@ package struct StateMachine: Hashable, Sendable {
             if let milliseconds = ClockReset.milliseconds(of: next.command, after: offset) { return try reset(&next, by: milliseconds) }
             var run = CommandRun(next.command, slot: next.slot, exchange(&next.progress, with: CommandProgress(time: 0)), workLeft: workMax)
             let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
-            // One long command is enough for a step.
+            // An unfinished command uses up the step's budget: one long command per step is enough.
             next.progress = run.progress
             workLeft = outcome == nil ? 0 : workLeft - max(workMax - run.workLeft, 1)
             guard let outcome else { return false }
@@ -305,7 +309,7 @@ package struct StateMachine: Hashable, Sendable {
 
     // MARK: Outside of the log's order
 
-    /// Carries out a whole command without asking its session. A leader uses this to foresee what the end of its log will do.
+    /// Runs a whole command without checking its session. A leader uses this to predict the effects of the end of its log.
     package mutating func perform(_ command: SessionCommand, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
         try interpreter.perform(command, slot: slot, on: &rows)
     }
@@ -320,8 +324,8 @@ package struct StateMachine: Hashable, Sendable {
         return try interpreter.stage(transaction, slot: 0, over: StagedRows(over: rows), limit: limit).0
     }
 
-    /// Runs the first part of a write without changing anything, so that `rows` learn which elements it needs. It skips a write whose keys
-    /// are locked or elsewhere, since their rows may be half changed.
+    /// Dry-runs the first part of a write, so that `rows` learn which elements it needs. Skips a write whose keys are locked or served
+    /// elsewhere, since their rows may be half changed.
     package func rehearse(_ write: AnyWrite, over rows: any ReadableRows, workMax: Int) {
         guard
             areAllKeysFree || interpreter.serves(.write(write), rules: .newest) && !deferred.overlap(ReadWriteSet(.mutation(.write(write))))
@@ -330,15 +334,15 @@ package struct StateMachine: Hashable, Sendable {
         _ = try? interpreter.perform(write, slot: 0, on: &staged)
     }
 
-    /// The shard's time at `groupTime`. Nil unless a `GET` of the key may go straight to the rows. It is mutating so that the caller does not
-    /// copy the machine.
+    /// Returns the shard's time at `groupTime` if a `GET` of the key may read the rows directly, and otherwise nil. It is `mutating` only
+    /// so that the caller does not copy the state machine.
     package mutating func time(ofReading key: Key, at groupTime: UInt64) -> UInt64? {
         guard deferred.isIdle || !deferred.lock(.get(key: key)), interpreter.transfers.serves(key) else { return nil }
         return clockOffset.shardTime(of: groupTime)
     }
 
-    /// Answers from the current rows, which `DeferredCommands.lock` has to allow. Throws only the errors of `rows`. `time` is the shard's, and
-    /// only counts for how long a key will live.
+    /// Answers from the current rows, and throws only their errors. `DeferredCommands.lock` must not block the query. `time` is the shard's
+    /// time, and is used only for remaining TTLs.
     package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0) throws -> Outcome {
         switch query {
         case .deferredOutcomes(let ids): .values(deferred.outcomes(of: ids))

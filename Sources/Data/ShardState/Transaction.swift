@@ -6,13 +6,13 @@ package import DecreeRows
 package struct Transaction: Hashable, Sendable {
     /// What must still hold when the transaction is applied. Otherwise nothing happens.
     package let conditions: [WatchedKey]
-    /// What a script has found, and must still find. Without a script, there are none.
+    /// The rows that a script read, which must still be unchanged. Empty without a script.
     package let expected: [ExpectedRow]
     package let commands: [Command]
-    /// What a script has answered. It is then the outcome, instead of those of the commands.
+    /// The script's reply. If set, it is the outcome, instead of the outcomes of the commands.
     package let reply: [UInt8]?
-    /// Empty unless this is a *batch*: independent commands of clients that a coordinator has joined. For each of `commands`, it then has
-    /// the position of the client's command in the batch, which is the same in all shards. It needs feature level 7.
+    /// Empty unless this is a *batch*: independent client commands that a coordinator combined. It then has, for each of `commands`, the
+    /// position of the client's command in the batch, which is the same in all shards. Needs feature level 7.
     package let positions: [UInt32]
 
     package init(
@@ -25,10 +25,10 @@ package struct Transaction: Hashable, Sendable {
         self.reply = reply
     }
 
-    /// The largest size of all answers of a transaction that only reads. It is more than a gateway holds for its clients.
+    /// The maximum total size of the answers of a read-only transaction. It is more than a gateway buffers for its clients.
     package static let readBytesMax = 256 << 20
 
-    /// Nil unless these are a script's effects of feature level 3.
+    /// Nil unless this transaction holds a script's effects, at feature level 3 or above.
     package var preconditions: Preconditions? {
         if case .query(.preconditions(let preconditions))? = commands.first { preconditions } else { nil }
     }
@@ -47,7 +47,7 @@ package struct Transaction: Hashable, Sendable {
     /// The position of the client's command that `commands[index]` belongs to. Nil unless this is a batch.
     package func position(ofCommandAt index: Int) -> Int? { isBatch ? Int(positions[index]) : nil }
 
-    /// Only the commands at these indexes, without conditions.
+    /// Returns a transaction with only the commands at these indexes, and without conditions.
     package func keeping(_ indexes: [Int], reply: [UInt8]? = nil) -> Transaction {
         Transaction(
             conditions: [], commands: indexes.map { commands[$0] }, reply: reply, positions: isBatch ? indexes.map { positions[$0] } : [])
@@ -58,7 +58,7 @@ package struct Transaction: Hashable, Sendable {
     package var writes: [any WriteOperation] { commands.compactMap { $0.write?.operation } }
 
     var keys: CommandKeys {
-        // A script must not count on the rows that are left of keys which have moved. Release 0.2.0 applies its effects all the same.
+        // Include the rows that a script read: it must not rely on leftover rows of keys that moved. Release 0.2.0 does not check this.
         var named: [Key] = conditions.map(\.key)
         named.reserveCapacity(named.count + commands.count + expected.count)
         for command in commands { if case .one(let key) = command.keys { named.append(key) } else { named += command.keys.all } }
@@ -71,7 +71,7 @@ package struct Transaction: Hashable, Sendable {
         return true
     }
 
-    /// The first key of the first mutation that has one, by which the log shows the transaction.
+    /// The first key of the first mutation that has one. The ledger's views show it for the transaction.
     var firstWrittenKey: [UInt8] {
         for case .mutation(let mutation) in commands where !mutation.firstKey.isEmpty { return mutation.firstKey }
         return []
@@ -82,11 +82,11 @@ package struct Transaction: Hashable, Sendable {
         commands.allSatisfy { if case .query = $0 { true } else { false } }
     }
 
-    /// In the log, such a transaction holds reads that keep their order with the writes of a pipeline.
+    /// Whether, as a log entry, it holds reads that must stay in order with the writes of a pipeline.
     var isPipelinedRead: Bool { reply == nil && isReadOnly }
 }
 
-/// A key, and the slot of the command that wrote it last. If the key did not exist, its version in `AbsentKeys`, or 0.
+/// A key, and the slot of its last write. For an absent key, `modifiedSlot` is its version in `AbsentKeys`, or 0.
 package struct WatchedKey: Hashable, Sendable {
     package let key: [UInt8]
     package let modifiedSlot: UInt64
@@ -96,22 +96,24 @@ package struct WatchedKey: Hashable, Sendable {
         self.modifiedSlot = modifiedSlot
     }
 
-    /// `current` is what `Query.modifiedSlots` says now. A key that was absent without a version only has to be absent.
+    /// `current` is the key's version now, from `Query.modifiedSlots`. A key that was absent without a version only has to still be absent.
     package func isUnchanged(_ current: UInt64) -> Bool { current == modifiedSlot || modifiedSlot == 0 && AbsentKeys.isVersion(current) }
 }
 
-/// A row as a script has found it. Scripts that wait for each other can build on rows that have no slot yet, so this names no slot.
+/// A row as a script read it. It is compared by content and not by slot, since a script can build on an earlier script's writes that have
+/// no slot yet.
 package struct ExpectedRow: Hashable, Sendable {
     package let key: [UInt8]
     /// Nil if the key does not exist. A long value is represented by its hash.
     package let content: [UInt8]?
     package let expiresAt: UInt64?
 
-    /// A collection that an unapplied command makes has a number from here on, until it gets its own. It is expected with 0, which stands
-    /// for any number.
+    /// A collection that an unapplied command creates has a provisional id from this one up. Its expected row has the id 0, which matches
+    /// any id.
     package static let firstProvisionalID: UInt64 = 1 << 61
 
-    /// From feature level 4 on, `StringValue.digest` stands for a value of this length. SHA-1 would read all of it after each change.
+    /// From feature level 4 on, a value of at least this length is represented by `StringValue.digest`. SHA-1 would reread all of it after
+    /// each change.
     private static let digestedBytesMin: Int = 4096
     private static let digestTag: UInt8 = 255
 
@@ -124,8 +126,8 @@ package struct ExpectedRow: Hashable, Sendable {
 
     var neededLevel: UInt16 { content?.last == Self.digestTag ? 4 : 2 }
 
-    /// A short value as it is, and a long one as its hash and its length. Of a collection its row is enough, since that has a hash of the elements.
-    /// The last byte tells them apart.
+    /// Encodes content for comparison: a short string as it is, a long one as its hash and length, and a collection as its row, which
+    /// includes a hash of the elements. The last byte says which form it is.
     private static func bytes(of content: RowContent, atLevel level: UInt16) -> [UInt8] {
         switch content {
         case .collection(var collection):
@@ -162,10 +164,10 @@ package struct ExpectedRow: Hashable, Sendable {
 /// content, and 0 or when it expires u64; the optional reply; count of commands, then for each 0 u8 and a query in its own
 /// form, or the kind u8, the first key and the rest of a mutation.
 ///
-/// The `positions` of a batch follow as one more command, which the ledger's views skip as a query: 0 u8, and counted bytes that have
-/// `positionsMark` and then u32 for each.
+/// The `positions` of a batch are encoded as one more command, which the ledger's views skip as a query: 0 u8, then counted bytes with
+/// `positionsMark` and one u32 for each position.
 extension Transaction {
-    /// No query begins like this.
+    /// No encoded query begins with these bytes.
     private static let positionsMark: [UInt8] = [0, 0]
 
     var byteCount: Int {
@@ -222,7 +224,7 @@ extension Transaction {
             } else if index > 0, index == count - 1, bytes.starts(with: Self.positionsMark) {
                 positions = try Self.positions(in: bytes, count: index)
             } else {
-                // The check precedes decoding, since deeply nested transactions would overflow the stack.
+                // Check before decoding, since deeply nested transactions would overflow the stack.
                 guard !Query.hasTransaction(bytes) else { throw .malformed("a transaction in another one") }
                 commands.append(.query(try Query(bytes: bytes)))
             }

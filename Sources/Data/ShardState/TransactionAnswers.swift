@@ -1,12 +1,12 @@
 package import DecreeCommands
 
-/// Collects the outcomes of a transaction's commands, and throws once they can't be delivered.
+/// Collects the outcomes of a transaction's commands, and throws once they are too large to deliver.
 package struct TransactionAnswers {
-    /// A command that fails for its size has first read as much as an answer may take.
+    /// How many commands may fail with `answersTooLarge`. Each of them first reads as much as an answer may hold.
     private static let oversizedMax: Int = 4
 
     package private(set) var outcomes: [Outcome] = []
-    /// What is left for the next command.
+    /// The budget that is left for the next command.
     package private(set) var budget: AnswerBudget
     private var oversizedLeft: Int
 

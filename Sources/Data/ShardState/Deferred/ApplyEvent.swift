@@ -1,24 +1,25 @@
 package import DecreeCommands
 package import DecreeRows
 
-/// What a state machine tells its owner in the middle of an entry, while the rows are as the event has left them.
+/// An event that the state machine reports to its owner while it applies an entry. The rows are in the state right after the event.
 package enum ApplyEvent {
-    /// The command at `slot` is about to try this write or transaction, or to go on with it. `position` names one of several clients'
-    /// commands in that entry. Only rows that are `isTraced` get this event.
+    /// The command at `slot` is about to start or continue this write or transaction. If the entry batches several clients' commands,
+    /// `position` says which one. Reported only if the rows' `isTraced` is true.
     case willWrite(Mutation, slot: UInt64, position: Int?)
-    /// A write of the command at `slot` has changed some rows. With `isLast` that write is complete, or was refused.
+    /// A write of the command at `slot` changed some rows. `isLast` means that the write is complete, or was refused.
     case wrote(Mutation, slot: UInt64, isLast: Bool, isRefused: Bool = false)
     /// A deferred command has finished.
     case finished(CommandID, Outcome)
     /// The entry at `slot`, or a part of it, has no effect.
     case refused(RefusedCommands, slot: UInt64)
-    /// The reads of this command are too long for the log. A replica that needs their outcome answers them from a copy of the present rows.
+    /// The command's reads take too long to run while the log is applied. A replica that needs their outcome runs them on a copy of the
+    /// current rows.
     case read(LongRead)
-    /// The shard's part of a transaction across shards has changed. Nil if it is gone.
+    /// This shard's part of a cross-shard transaction changed. Nil means that it was removed.
     case part(TransactionID, OpenTransaction?)
 }
 
-/// A transaction that only reads, with the state in which the log has placed it.
+/// A read-only transaction, with the interpreter's state at its position in the log.
 package struct LongRead: Sendable {
     package let command: SessionCommand
     let interpreter: Interpreter

@@ -1,10 +1,10 @@
 import DecreeCommands
 import DecreeRows
 
-/// One turn of a command: as much of it as `workLeft` allows.
+/// Runs one step of a command: as much of it as `workLeft` allows.
 struct CommandRun {
     private let command: SessionCommand
-    /// The command's own. Its keys get it as their version, whichever entry carries the work out.
+    /// The command's own slot. It becomes the version of the written keys, whichever entry does the work.
     private let slot: UInt64
     private(set) var progress: CommandProgress
     private(set) var workLeft: Int
@@ -17,7 +17,7 @@ struct CommandRun {
         self.workLeft = workLeft
     }
 
-    /// Nil if the command needs more steps. `step` is the slot of the present entry.
+    /// Continues the command. Returns its outcome, or nil if it needs more steps. `step` is the slot of the current entry.
     mutating func proceed<Base: Rows>(
         at step: UInt64, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
@@ -48,13 +48,13 @@ struct CommandRun {
         }
     }
 
-    /// Whether the command is a batch that can't fail as a whole. Each client's command in it then has its own events, as in a commit.
+    /// Whether the command is a batch that can't fail as a whole. Each client's command in it then reports its own events, as in a commit.
     private func goesWriteByWrite(_ interpreter: borrowing Interpreter, over rows: some Rows) throws -> Bool {
         guard case .transaction(let batch) = command.mutation, batch.isBatch, batch.reply == nil, command.workMax != nil,
             interpreter.serves(command.mutation, rules: command.rules)
         else { return false }
         if Interpreter.hasShortAnswers(batch, within: command.answerBytesMax.map(Int.init) ?? .max) { return true }
-        // Only a trial shows whether the popped elements fit into the answer.
+        // Only a dry run shows whether the popped elements fit into the answer.
         var trial: Interpreter = copy interpreter
         trial.followRules(of: command)
         do { return try trial.stage(batch, slot: slot, over: rows, limit: WorkLimit(workLeft)).1 != nil } catch is TooMuchWork {
@@ -62,11 +62,12 @@ struct CommandRun {
         }
     }
 
-    /// Nil for a write, which finds out by itself whether it is short.
+    /// Tries to run the whole command within this step. Returns nil if it has to run in steps. That includes a single write with a work
+    /// limit, which splits itself into steps.
     private mutating func performIfShort<Base: Rows>(
         isAtOwnSlot: Bool, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
-        // A write without a limit in its entry has the rules of an earlier release, or is always short.
+        // A write whose entry has no work limit either follows the rules of an earlier release, or is always short.
         if case .write = command.mutation, command.workMax != nil, interpreter.serves(command.mutation, rules: command.rules) { return nil }
         let limit = WorkLimit(workLeft, countsWholeStrings: command.rules < .fourth, countsKeptBytes: command.rules >= .seventh)
         defer { workLeft = limit.workLeft - 2 * Work.lookUp - Work.write }
@@ -85,9 +86,9 @@ struct CommandRun {
             let bytesMax = command.answerBytesMax.map(Int.init) ?? .max
             guard Interpreter.hasShortAnswers(transaction, within: bytesMax) else {
                 guard command.isOrdered else { return try interpreter.perform(command, slot: slot, on: &rows) }
-                // Only a command at its own slot can go to the leader: later ones of its connection must not have been applied.
+                // Hand the command to the leader only at its own slot, when no later command of its connection can have been applied.
                 if isAtOwnSlot, command.rules >= .seventh { return .failed(.takesLong) }
-                // Leave no work for other commands in this step. Otherwise several such transactions could follow each other without a break.
+                // Use up this step's budget. Otherwise several such transactions could run back to back.
                 limit.workLeft = -Int(UInt32.max)
                 do {
                     return try interpreter.perform(command, slot: slot, on: &rows, limit: command.makeLimitOfUndividedWork())
@@ -96,7 +97,7 @@ struct CommandRun {
                     return .failed(.tooMuchWorkAfterWaiting)
                 }
             }
-            // Its conditions hold, and its keys are locked from here on. The attempt has used up this turn.
+            // The transaction's conditions hold, and its keys are locked from now on. The attempt used up this step's budget.
             progress.time = transaction.preconditions?.time ?? progress.time
             return nil
         }
@@ -110,7 +111,8 @@ struct CommandRun {
         return outcome
     }
 
-    /// Keeps a step from bringing any number of long strings into the table's batch. Both marks in the guard mean feature level 7.
+    /// Charges for the string that the write loaded, so that a step can't bring unlimited long strings into the table's batch. Either
+    /// `isOrdered` or `rules >= .seventh` implies feature level 7.
     private mutating func chargeKeptString(of write: AnyWrite, in rows: some ReadableRows) throws {
         guard command.isOrdered || command.rules >= .seventh, exchange(&lastChargedKey, with: write.firstKey) != write.firstKey else {
             return
@@ -119,13 +121,14 @@ struct CommandRun {
         workLeft -= Work.ofKeptBytes(try rows.length(of: write.firstKey) ?? 0)
     }
 
-    /// A script has seen the result of its writes already. So a write goes in steps only if it then does the same as in one go.
+    /// Continues a write of a transaction. A script has already seen the results of its writes, so a write is split into steps only if that
+    /// can't change its effect.
     private mutating func proceed(inTransaction write: AnyWrite, _ interpreter: inout Interpreter, on rows: inout some Rows) throws
         -> Outcome?
     {
         guard write.mayAnswerManyElements else { return try proceed(write, &interpreter, on: &rows) }
         if command.rules >= .seventh, write.operation.hasSameEffectInSteps {
-            // Steps estimate the answer's size in another way. If they find it too large, they have removed nothing.
+            // The stepwise path estimates the answer's size differently. If it finds the answer too large, it has removed nothing.
             let outcome: Outcome? = try proceed(write, &interpreter, on: &rows)
             if outcome != .failed(.answersTooLarge) {
                 workLeft -= outcome?.byteCount ?? 0
@@ -133,7 +136,7 @@ struct CommandRun {
             }
         }
         let outcome: Outcome = try interpreter.perform(write, slot: slot, on: &rows)
-        // The size of the answer stands for the work, which nothing has counted.
+        // The work was not counted, so estimate it from the size of the answer.
         workLeft -= 16 * Work.write + (command.rules >= .seventh ? outcome.byteCount : 0)
         try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)
         return outcome

@@ -2,12 +2,12 @@ import DecreeCommands
 import DecreeHashing
 import DecreeRows
 
-/// A command that has its place in the log's order and is not finished (docs/internals/long-commands.md).
+/// A command that is ordered by the log, but has not finished yet (docs/internals/long-commands.md).
 struct DeferredCommand: Sendable {
     let slot: UInt64
     let command: SessionCommand
     private(set) var readWriteSet: ReadWriteSet
-    /// Of the command's byte form. It may be long, and never changes.
+    /// The checksum of the command's byte form. It is cached, since the command may be long and never changes.
     let checksum: UInt64
     var progress: CommandProgress
 
@@ -23,7 +23,7 @@ struct DeferredCommand: Sendable {
 
     var sharedWrites: SharedWrites? { if case .shared(let shared) = command.mutation { shared } else { nil } }
 
-    /// A shared entry locks only the keys of the writes that still wait.
+    /// Updates the progress of a shared entry, and keeps only the locks of the writes that still wait.
     mutating func narrow(to next: CommandProgress) {
         progress = next
         let waiting = zip(sharedWrites?.keys ?? [], next.outcomes).filter { $1 == .failed(.deferred) }
@@ -39,10 +39,10 @@ struct DeferredCommand: Sendable {
         narrow(to: next)
     }
 
-    /// What its client gets. The writes of a shared entry have outcomes of their own.
+    /// The outcome for the client: `ending`, or for a shared entry the outcomes of its writes.
     func outcome(endingWith ending: Outcome) -> Outcome { sharedWrites == nil ? ending : .transaction(progress.outcomes) }
 
-    /// The database of a flush that is all that a running command has left to do.
+    /// The database being flushed, if the command is running and a flush is all that it has left to do.
     private var finalFlush: Database? {
         guard progress.lastStep != 0 else { return nil }
         switch command.mutation {
@@ -53,12 +53,13 @@ struct DeferredCommand: Sendable {
         }
     }
 
-    /// The rows that an unlocked flush deletes.
+    /// The rows that a flush still has to delete after `unlockFlush`.
     var flushedRows: (database: Database, lastID: UInt64)? {
         finalFlush.flatMap { database in Flush.lastRow(in: progress.write).map { (database, $0) } }
     }
 
-    /// Lets a flush take effect at once, on the rows up to `lastID`. Returns false unless the command is a flush that had its lock.
+    /// Makes a flush take effect immediately on the rows up to `lastID`, and releases its lock. Returns false unless the command is a flush
+    /// that held its lock.
     mutating func unlockFlush(lastID: UInt64) -> Bool {
         guard let database = finalFlush, flushedRows == nil else { return false }
         Flush.setLastRow(lastID, in: &progress.write)
@@ -73,23 +74,23 @@ struct DeferredCommand: Sendable {
     /// The key of a command that only adds elements.
     var grownKey: Key? { if case .write(let write) = command.mutation, write.operation.onlyAdds { write.firstKey } else { nil } }
 
-    /// Whether keys come and go between its steps. Any other command makes its key in its first step or its last, and then keeps it.
+    /// Whether it may create or delete keys between steps. Any other command creates its key in its first or last step, and then keeps it.
     var changesKeysBetweenSteps: Bool { if case .transaction = command.mutation { true } else { readWriteSet.writesSeveral } }
 }
 
-/// How far a command has come.
+/// The progress of a command that runs in steps.
 struct CommandProgress: Hashable, Sendable {
-    /// The log's time at the command's slot. All of its steps are as of that time.
+    /// The log's time at the command's slot. All of its steps run at this time.
     var time: UInt64
-    /// The slot of its last step; 0 while it waits for earlier commands.
+    /// The slot of the latest step, or 0 while the command waits for earlier ones.
     var lastStep: UInt64 = 0
-    /// For a transaction: how many of its commands are done, and their outcomes unless it has a script's reply.
+    /// The number of a transaction's commands that are done. `outcomes` has their results, unless the transaction carries a script's reply.
     var doneCount: Int = 0
     var outcomes: [Outcome] = []
     var write = WriteProgress(workLeft: 0)
 }
 
-/// The byte form: the last step u64, big-endian; the time u64; the count of done commands as a varint; their outcomes; the write's progress.
+/// The byte form: the last step u64, big-endian; the time u64; `doneCount` as a varint; the outcomes; the write's progress.
 extension CommandProgress: ByteForm {
     var byteCount: Int { write.byteCount + 16 * outcomes.count + 32 }
 
@@ -110,7 +111,7 @@ extension CommandProgress: ByteForm {
     }
 }
 
-/// Names a command by its session.
+/// Identifies a command by its session and sequence number.
 package struct CommandID: CheaplyHashed, Comparable, Sendable {
     package let session: SessionID
     package let sequence: UInt64

@@ -2,43 +2,44 @@ import DecreeCommands
 import DecreeHashing
 package import DecreeRows
 
-/// A shard's long commands, and those that wait for them (docs/internals/long-commands.md). They are replicated state beside its rows.
+/// A shard's long-running commands, and the commands that wait for them (docs/internals/long-commands.md). This is replicated state, stored
+/// alongside the rows.
 ///
-/// The log's order stays the order in which commands take effect: a command begins only once no earlier one overlaps it. The locks of a
-/// transaction across shards are the exception that `LockWaiters` describes.
+/// Commands still take effect in log order: a command starts only when no earlier one overlaps it. The exception is the locks of a
+/// cross-shard transaction: see `LockWaiters`.
 package struct DeferredCommands: Sendable {
-    /// A row of the table's `deferred`.
+    /// A row of the SQL table `deferred`.
     package struct Record: Sendable {
         /// Four times the command's slot, plus its `Part`.
         package let id: UInt64
-        /// Nil if the row is gone.
+        /// Nil if the row was deleted.
         package let bytes: Bytes?
     }
 
     private enum Part: UInt64 { case command, progress, outcome, ofShard }
 
-    /// The records that belong to no command have the part `ofShard`.
+    /// Records that belong to the shard rather than to a command use the part `ofShard`.
     private static let clockOffsetID: UInt64 = 3
     private static let longArrivalsID: UInt64 = 7
 
-    /// More than the gateways of eight nodes admit.
+    /// The maximum number of deferred commands. It is more than the gateways of eight nodes admit.
     private static let countMax: Int = 49_152
     private static let bytesMax: Int = 256 << 20
 
-    /// Those that have begun. None overlaps another one.
+    /// The commands that have started. No two of them overlap.
     private var running: [DeferredCommand] = []
     /// Ascending by slot.
     private var waiting: [DeferredCommand] = []
     private var waitingKeys = ReadWriteSet()
-    /// It follows from `waiting` and the locks, so the table does not store it.
+    /// Derived from `waiting` and the locks, so the table does not store it.
     private var lockWaiters = LockWaiters()
     private var byteCount: Int = 0
-    /// False while it is known that all waiting commands have to go on waiting.
+    /// Whether a waiting command may be able to start. While it is false, `beginWaiting` skips its scan.
     private var mayRelease: Bool = false
     var outcomes = DeferredOutcomes()
-    /// Nil unless a long command has arrived lately.
+    /// Nil unless a long command arrived recently.
     var longArrivals: LongArrivals?
-    /// Commands wait for their locks as they do for running commands.
+    /// The shard's parts of cross-shard transactions. Commands wait for their locks as they do for running commands.
     package internal(set) var parts = TransactionParts()
     /// The sum of all finished clock resets.
     package private(set) var clockOffset: ClockOffset = .zero
@@ -55,7 +56,7 @@ package struct DeferredCommands: Sendable {
     package var firstSlot: UInt64? { (running + waiting.prefix(1)).map(\.slot).min() }
     var isFull: Bool { running.count + waiting.count >= Self.countMax || byteCount >= Self.bytesMax }
 
-    /// The writes that have failed in shared entries which still wait. An entry reports its refusals only when it ends.
+    /// The writes that already failed in shared entries that are still waiting. An entry reports its refusals only when it finishes.
     package var unreportedRefusals: [(slot: UInt64, refusal: RefusedCommands)] {
         waiting.compactMap { next in
             RefusedCommands(of: next.command.mutation, next.outcome(endingWith: .failed(.deferred))).map { (next.slot, $0) }
@@ -67,12 +68,12 @@ package struct DeferredCommands: Sendable {
 
     // MARK: Flushes
 
-    /// The owner of the rows has to `hide` these before its first read.
+    /// The rows that running flushes have yet to delete. The owner of the rows must `hide` them before its first read.
     package var flushedRows: FlushedRows {
         running.compactMap(\.flushedRows).reduce(into: FlushedRows()) { $0.add($1.database, through: $1.lastID) }
     }
 
-    /// Returns whether any flush had a lock.
+    /// Calls `unlockFlush` on each running command. Returns whether any flush held a lock.
     mutating func unlockFlushes(lastID: UInt64) -> Bool {
         var hasUnlocked: Bool = false
         for index in running.indices where running[index].unlockFlush(lastID: lastID) { hasUnlocked = true }
@@ -82,11 +83,11 @@ package struct DeferredCommands: Sendable {
 
     // MARK: Clock resets
 
-    /// Whether a reset has moved only some expiry times so far. Those may look as if they had passed.
+    /// Whether a clock reset is running. It has shifted only some expiry times so far, and those may wrongly look expired.
     package var isResettingClock: Bool { running.contains(where: \.isClockReset) }
     var hasClockReset: Bool { isResettingClock || waiting.contains(where: \.isClockReset) }
 
-    /// The commands that have waited for the reset begin at the new `time`.
+    /// Records a finished reset. The commands that waited for it start at the new `time`.
     mutating func clockWasReset(by milliseconds: UInt64, to time: UInt64) {
         clockOffset = ClockOffset(milliseconds: clockOffset.milliseconds + milliseconds)
         unlocked(at: time)
@@ -106,21 +107,21 @@ package struct DeferredCommands: Sendable {
     package func use(_ key: Key) -> Bool { !isIdle && (contains { $0.uses(key) } || parts.locks.use(key)) }
     package func write(_ key: Key) -> Bool { !isIdle && (contains { $0.writes(key) } || parts.locks.write(key)) }
 
-    /// Whether a command on these keys would wait for a transaction across shards, directly or behind other commands.
+    /// Whether a command on these keys would wait for a cross-shard transaction, directly or behind other commands.
     package func meetsLocks(_ readWriteSet: ReadWriteSet) -> Bool { parts.locks.overlap(readWriteSet) || lockWaiters.overlap(readWriteSet) }
 
     package func waitsForLocks(_ id: CommandID) -> Bool { lockWaiters.contains(id) }
 
-    /// Whether the command has to wait whatever its keys are, since the one before it on its connection waits for a transaction.
+    /// Whether the previous command of the same connection waits for a transaction. If so, `command` must wait too, whatever its keys.
     func holdsPredecessor(of command: SessionCommand) -> Bool { lockWaiters.containsPredecessor(of: command) }
 
-    /// Whether a command that has not begun would take effect before `command`, which uses `keys` and arrives now.
+    /// Whether a waiting command would take effect before `command`, which arrives now and uses `keys`.
     package func hasWaitingCommand(ahead command: SessionCommand, using keys: ReadWriteSet) -> Bool {
         waitingKeys.overlaps(keys) || holdsPredecessor(of: command)
     }
 
-    /// Whether a transaction that has the locks `held` has to wait before it uses the further keys `needed`. It passes the ordered
-    /// commands that wait for it anyway. Otherwise a pipeline behind its lock could keep it from ever getting those keys.
+    /// Whether a transaction that holds the locks `held` must wait before it uses the additional keys `needed`. It overtakes ordered
+    /// commands that are waiting for it anyway. Otherwise a pipeline behind its lock could keep it from ever getting those keys.
     func overlap(_ needed: ReadWriteSet, holding held: ReadWriteSet) -> Bool {
         if parts.locks.overlap(needed) || running.contains(where: { $0.readWriteSet.overlaps(needed) }) { return true }
         guard waitingKeys.overlaps(needed) else { return false }
@@ -132,8 +133,8 @@ package struct DeferredCommands: Sendable {
         return false
     }
 
-    /// For the keys of a shared entry whose writes can't happen now, whether they have to wait or are refused. If a write of an ordered
-    /// entry waits for a transaction, all its writes wait.
+    /// Returns the keys of a shared entry that can't be written now, each with the reason: `deferred` to wait, or `undecided` to be
+    /// refused. If one write of an ordered entry waits for a transaction, all its writes wait.
     func blockers(to keys: some Sequence<Key>, isOrdered: Bool) -> [Key: CommandFailure] {
         var blockers: [Key: CommandFailure] = [:]
         for key in keys where use(key) { blockers[key] = parts.stall(ReadWriteSet([key], isExclusive: true)) ? .undecided : .deferred }
@@ -148,11 +149,11 @@ package struct DeferredCommands: Sendable {
     package enum Wait: Sendable {
         /// Those that may change its answer.
         case writers
-        /// Only those of them that have begun. The answer is then of no single slot.
+        /// Only writers that have already started. The answer then does not correspond to any single slot.
         case runningWriters
     }
 
-    /// Whether the rows can't answer a query at the moment.
+    /// Whether deferred commands or locks currently block the query.
     package func lock(_ query: Query, for wait: Wait = .writers) -> Bool {
         guard !isIdle else { return false }
         switch query {
@@ -161,7 +162,7 @@ package struct DeferredCommands: Sendable {
             return (parts + [.modifiedSlots(keys: transaction.conditions.map(\.key))]).contains { lock($0, for: wait) }
         case .rows(let keys): return keys.contains(where: write)
         case .keySet: return true
-        // A split copies any state, and follows its changes.
+        // A split may copy any state, since it also follows the later changes.
         case .scan(_, _, _, _, in: nil): return false
         case .scan(_, _, _, _, let database?), .randomKey(_, let database): return changeKeySet(of: database, wait)
         case .count: return changeKeySet(of: .first, wait)
@@ -175,21 +176,22 @@ package struct DeferredCommands: Sendable {
         }
     }
 
-    /// For a query that is locked: whether it would wait for a transaction whose decision is overdue.
+    /// Whether a blocked query would wait for a transaction whose decision is overdue.
     package func stall(_ query: Query) -> Bool { parts.stall(ReadWriteSet(.query(query))) }
 
-    /// Whether a coordinator's read has to be refused. Commands that wait for its own locks are not in its way.
+    /// Whether a coordinator's read must be refused. Commands that wait for the coordinator's own locks do not block it.
     func lock(_ read: PartRead) -> Bool {
         guard !isIdle else { return false }
         guard let held = read.holder.flatMap({ parts[$0]?.open }), held.state == .locked else { return overlap(read.readWriteSet) }
         return overlap(read.readWriteSet.subtracting(held.locks), holding: held.locks)
     }
 
-    /// The leader makes such reads wait for the transactions across shards that are prepared when they arrive (`AllKeysReads`).
+    /// Whether a deferred command may change the database's set of keys. Cross-shard transactions are not checked here: the leader makes
+    /// such reads wait for those that are prepared when the read arrives (`AllKeysReads`).
     private func changeKeySet(of database: Database?, _ wait: Wait) -> Bool {
         guard !running.isEmpty else { return false }
         if wait == .runningWriters { return running.contains { $0.changesKeysBetweenSteps && $0.readWriteSet.writes(in: database) } }
-        // Otherwise a bulk load would keep such reads waiting until its end.
+        // Ignore commands that only add to a key that is already growing. Otherwise a bulk load would block such reads until it ends.
         let growing = Set(running.compactMap(\.grownKey))
         return [running, waiting].joined().contains { $0.readWriteSet.writes(in: database) && $0.grownKey.map(growing.contains) != true }
     }
@@ -206,7 +208,7 @@ package struct DeferredCommands: Sendable {
         keep(command)
     }
 
-    /// For a command that may begin at the next step, although no other has finished.
+    /// Adds a command that may start at the next step, without waiting for another one to finish.
     mutating func add(ready command: DeferredCommand) {
         add(command)
         mayRelease = true
@@ -219,19 +221,19 @@ package struct DeferredCommands: Sendable {
         findOutIfItWaitsForLocks(command)
     }
 
-    /// A waiting request for locks counts too: its transaction will have the keys before the commands behind it.
+    /// Updates `lockWaiters`. A waiting lock request counts too: its transaction will get the keys before the commands behind it.
     private mutating func findOutIfItWaitsForLocks(_ command: DeferredCommand) {
         lockWaiters.consider(command, meetsLock: command.requestsLocks || parts.locks.overlap(command.readWriteSet))
     }
 
-    /// Empties the queue, so that the caller can `keep` the commands that go on waiting.
+    /// Empties the queue, so that the caller can `keep` the commands that are still waiting.
     private mutating func takeWaiting() -> [DeferredCommand] {
         waitingKeys = ReadWriteSet()
         lockWaiters = LockWaiters()
         return exchange(&waiting, with: [])
     }
 
-    /// Returns the transactions whose parts have changed during the present entry, and finds the commands that their locks now hold up.
+    /// Returns the transactions whose parts changed during the current entry, and recomputes which commands their locks block.
     mutating func takeTouchedParts() -> [TransactionID] {
         let touched = parts.takeTouched()
         if !touched.isEmpty, !waiting.isEmpty { findLockWaiters() }
@@ -243,7 +245,7 @@ package struct DeferredCommands: Sendable {
         for command in waiting { findOutIfItWaitsForLocks(command) }
     }
 
-    /// Gives a turn to the running command that has had none for longest. `turn` returns whether that has finished it.
+    /// Runs a step of the running command whose last step is the oldest. `turn` returns whether the command finished.
     mutating func continueOne(_ turn: (inout DeferredCommand) throws -> Bool) rethrows {
         let next = running.indices.min {
             (running[$0].progress.lastStep, running[$0].slot) < (running[$1].progress.lastStep, running[$1].slot)
@@ -254,8 +256,9 @@ package struct DeferredCommands: Sendable {
         mayRelease = true
     }
 
-    /// Begins the waiting commands that overlap no earlier one, in their order. `turn` returns nil if the step has no more room. It also gets those
-    /// that `TransactionParts.stall`, to refuse them. A shared entry gets a turn, with its `blockers`, as soon as any of its writes can end.
+    /// Starts, in order, the waiting commands that overlap no earlier one. `turn` returns whether the command finished, or nil if the
+    /// step's budget is used up. It also gets the commands that a stalled transaction blocks, so that it can refuse them. A shared entry
+    /// gets a turn, with its `blockers`, as soon as any of its writes can finish.
     mutating func beginWaiting(_ turn: (inout DeferredCommand, inout TransactionParts, [Key: CommandFailure]) throws -> Bool?) rethrows {
         guard exchange(&mayRelease, with: false) else { return }
         var needsAnotherStep = false
@@ -282,12 +285,14 @@ package struct DeferredCommands: Sendable {
         return !(command.command.isOrdered && meetsLocks(command.readWriteSet)) && !command.readWriteSet.writes.allSatisfy(use)
     }
 
-    /// A command is not refused before its predecessor has ended. The next command names only this one, and would pass both.
+    /// Whether a stalled transaction blocks the command, so that it must be refused. That waits until its predecessor has finished: the
+    /// next command names only this one as its predecessor, and would overtake both.
     private func isStalled(_ command: DeferredCommand) -> Bool {
         command.command.session != .none && parts.stall(command.readWriteSet) && !holdsPredecessor(of: command.command)
     }
 
-    /// Removes the locks and prepares that wait, and that use one of these keys. While a long command runs there, that would free nothing.
+    /// Removes and returns the waiting lock and prepare requests that use a key in `range`. Does nothing while a long command runs in the
+    /// range, since that would free no key.
     mutating func takeLockRequests(in range: KeyBounds) -> [DeferredCommand] {
         guard !running.contains(where: { $0.readWriteSet.uses(range) }) else { return [] }
         var taken: [DeferredCommand] = []
@@ -303,13 +308,14 @@ package struct DeferredCommands: Sendable {
         return taken
     }
 
-    /// The writes of clients that have not begun. None of them has been acknowledged, and each may still be cancelled.
+    /// The client writes that have not started. None of them has been acknowledged, so each may still be cancelled.
     package var waitingWrites: [CommandID] {
         waiting.map(\.command).filter { $0.mutation.isFromClient && $0.session != .none }.map(\.id)
     }
 
-    /// Removes those of these commands that wait only for transactions. A long command that runs makes progress, so the wait for it ends.
-    /// So does a shared entry that removes a hash's expired fields turn by turn, which is known only for ordered ones.
+    /// Removes and returns those of `ids` that wait only for transactions. Commands behind a running long command stay, since it makes
+    /// progress. So does a shared entry that removes a hash's expired fields step by step, but that can be detected only for ordered
+    /// entries.
     mutating func cancel(_ ids: Set<CommandID>) -> [DeferredCommand] {
         var cancelled: [DeferredCommand] = []
         var behindRunning: ReadWriteSet = running.reduce(into: ReadWriteSet()) { $0.formUnion($1.readWriteSet) }
@@ -340,13 +346,14 @@ package struct DeferredCommands: Sendable {
         return cancelled
     }
 
-    /// A transaction has given up locks. It may have passed waiting commands, so those must not see an earlier time than it has.
+    /// Call this when a transaction releases locks. It may have overtaken waiting commands, so they must not see an earlier time than it
+    /// did.
     mutating func unlocked(at time: UInt64) {
         for index in waiting.indices { waiting[index].progress.time = time }
         mayRelease = true
     }
 
-    /// For each command its outcome, which is `deferred` until it has finished. Nil if the shard knows nothing of it.
+    /// Returns each command's encoded outcome: `deferred` if it has not finished, or nil if the shard does not know the command.
     func outcomes(of ids: [CommandID]) -> [Bytes?] {
         let pending = Outcome.failed(.deferred).bytes
         let known = (running + waiting).map { ($0.command.id, pending) } + outcomes.all.map { ($0.id, $0.outcome) }
@@ -374,7 +381,7 @@ package struct DeferredCommands: Sendable {
         return all
     }
 
-    /// What differs from the records with the checksums `written`, ascending by id. Those become the present ones.
+    /// Returns the records that differ from the checksums in `written`, ordered by id, and updates `written`.
     package func takeChanges(since written: inout [UInt64: UInt64]) -> [Record] {
         var gone = exchange(&written, with: [:])
         var changed = [Record]()
@@ -385,7 +392,7 @@ package struct DeferredCommands: Sendable {
         return (changed + gone.keys.map { Record(id: $0, bytes: nil) }).sorted { $0.id < $1.id }
     }
 
-    /// Takes the bytes of all records, by their ids.
+    /// Restores the state from all stored records, keyed by id.
     package init(records: [UInt64: Bytes]) throws(CodingError) {
         var kept: [DeferredOutcomes.Kept] = []
         for (id, bytes) in records.sorted(by: { $0.key < $1.key }) {
@@ -406,7 +413,7 @@ package struct DeferredCommands: Sendable {
         mayRelease = true
     }
 
-    /// A table stores the parts beside the records.
+    /// Returns a copy with these transaction parts, which the table stores separately from the records.
     package func with(parts: TransactionParts) -> DeferredCommands {
         var whole = self
         whole.parts = parts

@@ -2,13 +2,13 @@ import DecreeCommands
 import DecreeHashing
 import DecreeRows
 
-/// The outcomes of deferred commands that have finished lately, for nodes that have missed them. Their sessions only keep that they were
-/// deferred, so that later commands need not wait.
+/// The outcomes of recently finished deferred commands, for nodes that missed them. A session records only that the command was deferred,
+/// so that later commands need not wait.
 struct DeferredOutcomes: Sendable {
     struct Kept: Sendable {
         let slot: UInt64
         let id: CommandID
-        /// That of the step which has finished it.
+        /// The stamp of the step that finished the command.
         let stamp: UInt64
         /// The outcome's byte form.
         let outcome: Bytes
@@ -17,7 +17,7 @@ struct DeferredOutcomes: Sendable {
 
     private static let countMax: Int = 4096
     private static let bytesMax: Int = 8 << 20
-    /// A node asks once a second.
+    /// How long an outcome is kept. A node polls once a second.
     private static let millisecondsMax: UInt64 = 60_000
 
     /// Ascending by stamp, and then by slot.
@@ -25,7 +25,7 @@ struct DeferredOutcomes: Sendable {
 
     var isEmpty: Bool { all.isEmpty }
 
-    /// The oldest ones make room.
+    /// Adds outcomes, and evicts the oldest ones beyond the limits.
     mutating func add(_ more: [Kept]) {
         guard !more.isEmpty else { return }
         all += more.filter { $0.outcome.count <= Self.bytesMax }

@@ -1,19 +1,19 @@
 import DecreeCommands
 package import DecreeRows
 
-/// The keys by which a read and an entry that is not applied yet may get in each other's way (docs/internals/distance.md, "Reads below the horizon").
+/// The keys on which a read may conflict with an entry that is not applied yet (docs/internals/distance.md, "Reads below the horizon").
 package enum KeyScope: Sendable {
     case keys(KeySet)
     case everything
 
-    /// The keys that a read must not find without this entry.
+    /// The keys that must not be read until this entry is applied.
     package init(changedBy mutation: Mutation) {
         switch mutation {
         case .write, .shared, .transaction, .removeExpired, .watchAbsent:
             self = mutation.isFlush ? .everything : .keys(ReadWriteSet(.mutation(mutation)).writes)
-        // A prepare also locks a key against readers if it has only read it, and the key has a TTL.
+        // A prepare also locks against readers a key that it only read, if the key has a TTL.
         case .twoPhase(let step): self.init(usedBy: step.readWriteSet)
-        // The table has locked the keys of the commands that these continue, or an earlier entry names them.
+        // The commands that these act on already have their keys locked in the table, or named by an earlier entry.
         case .step, .cancel: self = .keys([])
         case .openSession, .keepSession, .compareTables, .compareRows: self = .keys([])
         case .procedure, .changeLibraries, .transfer, .resetClock: self = .everything
@@ -38,7 +38,7 @@ package enum KeyScope: Sendable {
 extension Query {
     fileprivate var namesItsKeys: Bool {
         switch self {
-        // A script checks any further key when it reads it.
+        // A script checks each undeclared key when it reads it.
         case .get, .read, .modifiedSlots, .script: true
         case .transaction(let transaction):
             transaction.commands.allSatisfy { if case .query(let part) = $0 { part.namesItsKeys } else { false } }

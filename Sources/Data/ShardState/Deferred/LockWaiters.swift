@@ -1,10 +1,10 @@
 import DecreeRows
 
-/// The waiting commands that a transaction across shards holds up, directly or through earlier ones (docs/internals/waiting.md, "Order
-/// behind a lock").
+/// The waiting commands that a cross-shard transaction blocks, directly or through earlier commands
+/// (docs/internals/waiting.md, "Order behind a lock").
 ///
-/// Such a transaction may still read further keys, so these commands take effect only after it, and not at their slots. The later
-/// commands of their connections have to wait too. Otherwise the transaction could see those without the earlier ones.
+/// Such a transaction may still read more keys, so these commands take effect after it, and not at their own slots. Later commands of the
+/// same connections must wait too. Otherwise the transaction could see their effects without those of the earlier ones.
 struct LockWaiters: Sendable {
     private var ids: Set<CommandID> = []
     private var readWriteSet = ReadWriteSet()
@@ -15,7 +15,7 @@ struct LockWaiters: Sendable {
 
     func overlap(_ other: ReadWriteSet) -> Bool { !ids.isEmpty && readWriteSet.overlaps(other) }
 
-    /// Takes the waiting commands in their order. Adds this one if it `meetsLock` itself, or waits behind one that was added.
+    /// Adds `next` if a lock blocks it directly (`meetsLock`), or if it waits behind a command that was added. Call it in queue order.
     mutating func consider(_ next: DeferredCommand, meetsLock: Bool) {
         guard meetsLock || containsPredecessor(of: next.command) || overlap(next.readWriteSet) else { return }
         ids.insert(next.command.id)

@@ -1,14 +1,14 @@
 import DecreeRows
 
-/// Counts the commands that have lately used up their limit of work at their own slots (docs/internals/long-commands.md). Hundreds of
-/// them can enter the log before the first is applied. If each got its whole limit, the commands behind them would wait for seconds.
+/// Counts the commands that recently used up their work limit at their own slots (docs/internals/long-commands.md). Hundreds of them can
+/// enter the log before the first is applied. If each got its full limit, the commands behind them would wait for seconds.
 ///
 /// It is replicated state, and its numbers are part of the log's format.
 struct LongArrivals: Sendable {
     private static let windowMilliseconds: UInt64 = 250
-    /// Once a window has had this many long commands, the further ones get a lower limit.
+    /// After this many long commands in one window, further ones get a lower limit.
     private static let fullAttemptsMax: UInt8 = 3
-    /// The lower limit grows with the command's size, so that a command whose work follows from its arguments stays short.
+    /// The lower limit grows with the command's size, so that a command whose work is proportional to its arguments still counts as short.
     private static let freeByteCount: Int = 128
     private static let byteCountOfFullLimit: Int = 12_000
 
@@ -18,7 +18,7 @@ struct LongArrivals: Sendable {
 
     init(windowStart: UInt64) { self.windowStart = windowStart }
 
-    /// A new leader's stamps may be earlier than those before.
+    /// Whether the window is over. An earlier stamp ends it too, since a new leader's stamps may be earlier than the previous ones.
     func hasEnded(at stamp: UInt64) -> Bool { stamp &- windowStart >= Self.windowMilliseconds }
 
     mutating func add() { count = min(count + 1, Self.fullAttemptsMax) }

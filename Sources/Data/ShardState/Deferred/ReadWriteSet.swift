@@ -1,15 +1,15 @@
 import DecreeCommands
 package import DecreeRows
 
-/// What commands read and write. Two commands may change places unless their footprints overlap.
+/// The keys that commands read and write. Two commands may be reordered unless their sets overlap.
 package struct ReadWriteSet: Hashable, Sendable {
     private(set) var reads: KeySet = []
     private(set) var writes: KeySet = []
-    /// A bit for each database that those keys lie in.
+    /// One bit for each database that has a key in `reads` or `writes`.
     private var databases = Databases()
-    /// A bit for each database of which any key may be concerned.
+    /// One bit for each database in which any key may be read or written.
     private var wholeDatabases = Databases()
-    /// A bit for each database whose flushed rows are being deleted. Only reads of a whole database could tell. No lock has such a bit.
+    /// One bit for each database whose flushed rows are being deleted. Only whole-database reads conflict with that. Locks never set these.
     private var flushedDatabases: UInt32 = 0
 
     private struct Databases: Hashable {
@@ -23,8 +23,8 @@ package struct ReadWriteSet: Hashable, Sendable {
     }
 
     private static let allDatabases: UInt32 = .max
-    /// It stands for collections that have no key yet. `RESTORE` builds one from no other key, so a flush may find all databases empty but
-    /// its own, and remove all elements.
+    /// A pseudo-database bit for collections that have no key yet. `RESTORE` builds one without reading a key. So a flush could find all
+    /// databases but its own empty, and remove all elements.
     private static let drafts: UInt32 = 1 << UInt32(Database.count)
 
     package init() {}
@@ -90,7 +90,7 @@ package struct ReadWriteSet: Hashable, Sendable {
         flushedDatabases |= other.flushedDatabases
     }
 
-    /// What is left to lock for a transaction that has the locks `held`.
+    /// Returns what a transaction that holds the locks `held` still has to lock.
     func subtracting(_ held: ReadWriteSet) -> ReadWriteSet {
         var rest = ReadWriteSet()
         for key in reads where !held.uses(key) { rest.read(key) }
@@ -101,12 +101,12 @@ package struct ReadWriteSet: Hashable, Sendable {
         return rest
     }
 
-    /// The keys that it names, in no order.
+    /// The explicitly named keys, in no particular order.
     package var keys: [Key] { Array(reads.union(writes)) }
 
     var namesAllKeys: Bool { wholeDatabases == Databases() }
 
-    /// Ascending. A lock without a key is on whole databases.
+    /// The locks, sorted by key. A nil key is a lock on whole databases.
     package var locks: [(key: Key?, isExclusive: Bool)] {
         (usesWholeDatabase ? [(nil, wholeDatabases.written != 0)] : []) + keys.sorted { $0.precedes($1) }.map { ($0, writes.contains($0)) }
     }
@@ -140,7 +140,7 @@ package struct ReadWriteSet: Hashable, Sendable {
             || reads.contains(where: range.contains)
     }
 
-    /// Nil stands for any database.
+    /// Whether it may write a key of `database`, or of any database if that is nil.
     func writes(in database: Database?) -> Bool {
         (databases.written | wholeDatabases.written | flushedDatabases) & (database.map(Self.bit) ?? .max) != 0
     }
@@ -149,8 +149,8 @@ package struct ReadWriteSet: Hashable, Sendable {
     var writesSeveral: Bool { writes.count > 1 || wholeDatabases.written | flushedDatabases != 0 }
 }
 
-/// The byte form: the lists of the keys that it reads and that it writes, each ascending; the bits of the whole databases that it reads and
-/// that it writes, each u32.
+/// The byte form: the sorted list of read keys; the sorted list of written keys; the bits of the whole databases that are read, u32, and of
+/// those that are written, u32.
 extension ReadWriteSet: ByteForm {
     package var byteCount: Int { [reads, writes].joined().reduce(16) { $0 + $1.count + 3 } }
 

@@ -3,8 +3,8 @@ package import DecreeRows
 
 /// The outcomes that a session keeps for retries. It keeps each one until the client has its answer.
 ///
-/// Sequences ascend, and the lowest ones are forgotten first. So the outcomes stand in an array, by their distance from `base`. The few
-/// commands that thousands of later ones have overtaken are listed by themselves, so that they don't hold `base` back.
+/// Sequences ascend, and the lowest ones are dropped first. So the outcomes are stored in an array, indexed by their distance from `base`.
+/// The few commands that thousands of later ones have overtaken are listed separately, so that they don't hold `base` back.
 package struct KeptOutcomes: Sendable {
     private struct Overtaken: Hashable {
         let sequence: UInt64
@@ -15,7 +15,7 @@ package struct KeptOutcomes: Sendable {
     package private(set) var base: UInt64
     /// The unanswered sequences below `base`, ascending.
     private var overtaken: [Overtaken] = []
-    /// The outcome of sequence `base + i` stands at `head + i`. The cells before `head` are unused.
+    /// The outcome of sequence `base + i` is at index `head + i`. The cells before `head` are unused.
     private var cells: [Outcome?] = []
     private var head = 0
     /// The sum of the outcomes' `byteCount`.
@@ -50,7 +50,7 @@ package struct KeptOutcomes: Sendable {
         return index < overtaken.count && overtaken[index].sequence == sequence ? index : nil
     }
 
-    /// Requires that the session `awaits` this sequence. The caller limits its distance from `base`.
+    /// Stores an outcome. Requires that the session `awaits` this sequence. The caller must limit its distance from `base`.
     package mutating func keep(_ outcome: Outcome, for sequence: UInt64) {
         precondition(self[sequence] == nil, "a sequence keeps one outcome")
         byteCount += outcome.byteCount
@@ -60,7 +60,7 @@ package struct KeptOutcomes: Sendable {
         cells[head + index] = outcome
     }
 
-    /// Forgets all outcomes below `sequence`, except those of `unanswered`, which ascends. A sequence that is forgotten already stays so.
+    /// Drops all outcomes below `sequence`, except those of `unanswered`, which must be sorted. A dropped sequence never comes back.
     mutating func forget(below sequence: UInt64, except unanswered: [UInt64]) {
         var staying: [Overtaken] = unanswered.filter { $0 < sequence && !hasForgotten($0) }.map {
             Overtaken(sequence: $0, outcome: self[$0])
@@ -96,7 +96,7 @@ package struct KeptOutcomes: Sendable {
     }
 }
 
-/// Two values are equal if they keep the same outcomes, wherever these stand in the array.
+/// Two values are equal if they keep the same outcomes, whatever their `head`.
 extension KeptOutcomes: Hashable {
     package static func == (left: KeptOutcomes, right: KeptOutcomes) -> Bool {
         left.base == right.base && left.overtaken == right.overtaken && left.cells[left.head...] == right.cells[right.head...]
@@ -141,7 +141,7 @@ extension KeptOutcomes {
         return writer.bytes
     }
 
-    /// `widthMax` limits `width`.
+    /// Decodes the outcomes. Throws if `width` would exceed `widthMax`.
     package init(base: UInt64, bytes: [UInt8], widthMax: Int) throws(CodingError) {
         self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in
             var kept = KeptOutcomes(base: base)

@@ -6,7 +6,7 @@ package struct Session: Hashable, Sendable {
     package let id: SessionID
     /// In milliseconds of the log's stamps. 0 once the session is closed.
     package private(set) var timeToLive: UInt64
-    /// The stamp of the session's latest command, or the one at which a closed session expires. It never decreases.
+    /// The stamp of the session's latest command or, once the session is closed, of its expiry. It never decreases.
     package private(set) var lastStamp: UInt64
     package private(set) var kept: KeptOutcomes
 
@@ -22,10 +22,10 @@ package struct Session: Hashable, Sendable {
         return !overflows && stamp > deadline
     }
 
-    /// Whether the session has made way for another one. It takes no command, and is remembered only so that it is not opened again.
+    /// Whether the session was evicted for another one. It accepts no commands, and is remembered only so that it can't be reopened.
     var isClosed: Bool { timeToLive == 0 }
 
-    /// Drops the outcomes, and keeps the moment of expiry.
+    /// Drops the outcomes, and keeps the expiry time.
     mutating func close() {
         let (deadline, overflows) = lastStamp.addingReportingOverflow(timeToLive)
         self = Session(id: id, timeToLive: 0, stamp: overflows ? .max : deadline, answeredBelow: 1)
@@ -37,12 +37,12 @@ package struct Session: Hashable, Sendable {
         kept.forget(below: answeredBelow)
     }
 
-    /// The outcome of a command that must not be applied, or not again; nil if it is to be applied.
+    /// Returns the outcome of a command that must be refused or was already applied. Returns nil if the command should be applied.
     func settled(_ sequence: UInt64, after previous: UInt64) -> Outcome? {
         if kept.hasForgotten(sequence) { return .failed(.alreadyAnswered) }
         if let outcome = kept[sequence] { return outcome }
         if kept.awaits(previous) { return .failed(.outOfOrder) }
-        // The lowest command is always taken. Later ones may have passed it, and their outcomes stay until it is answered.
+        // Always accept the lowest unanswered command. Later ones may have overtaken it, and their outcomes are kept until it is answered.
         let isTooFarAhead: Bool = sequence > kept.base && sequence - kept.base >= UInt64(Sessions.outcomesMax)
         if isTooFarAhead || kept.byteCount >= Sessions.outcomeBytesMax && sequence > kept.lowestUnanswered {
             return .failed(.sessionFull)

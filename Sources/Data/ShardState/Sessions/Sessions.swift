@@ -1,7 +1,7 @@
 package import DecreeCommands
 package import DecreeRows
 
-/// Every open session of a shard, and those that were closed lately. This is replicated state: it is the same on every replica at the same slot.
+/// A shard's open and recently closed sessions. This is replicated state: it is the same on every replica at the same slot.
 ///
 /// A client that gets no answer sends its command again, perhaps through another node, so the log may hold the command twice. The first one
 /// is applied. The second one is answered with the kept outcome (Ongaro's thesis, §6.3). A command is refused if its session may have
@@ -11,18 +11,19 @@ package struct Sessions: Sendable {
     package static let outcomesMax = 8192
     /// A session that keeps this many bytes of outcomes applies nothing more. The last outcome may exceed the limit.
     package static let outcomeBytesMax = 16 << 20
-    /// The most sessions that may be open. Each process of a node opens up to three, and nobody closes them when it ends.
+    /// The maximum number of open sessions. Each node process opens up to three, and they are not closed when it exits.
     package static let sessionsMax = 1024
-    /// The most sessions that are remembered, open and closed ones together.
+    /// The maximum number of remembered sessions, open or closed.
     package static let rememberedSessionsMax = 16 * sessionsMax
-    /// A pipeline's reads keep their outcomes up to these sizes: each one, and the session's sum. They must leave room for those of writes.
+    /// Size limits for keeping the outcomes of pipelined reads: per outcome, and per session. They must leave space for the outcomes of
+    /// writes.
     private static let keptReadBytesMax: (each: Int, all: Int) = (256 << 10, outcomeBytesMax / 4)
 
     /// Ascending by id.
     private var entries: [Entry] = []
     /// Sessions that are no longer open, and that `takeChanges` has not returned yet. Ascending.
     private var removed: [SessionID] = []
-    /// The index of the session used last. The next command mostly belongs to the same one.
+    /// The index of the most recently used session. The next command usually belongs to the same one.
     private var latest = 0
 
     private struct Entry: Sendable {
@@ -55,7 +56,7 @@ package struct Sessions: Sendable {
         return entries[index].session
     }
 
-    /// Checks a command before it is applied. A session's own commands are carried out here. They are harmless when repeated, so their
+    /// Decides whether a command is to be applied. `openSession` and `keepSession` are executed here. They are idempotent, so their
     /// sequences do not matter, and no outcome is kept.
     package mutating func admit(_ command: SessionCommand, stamp: UInt64) -> Admission {
         if case .openSession(let timeToLive) = command.mutation {
@@ -74,11 +75,11 @@ package struct Sessions: Sendable {
         return .fresh(index: index)
     }
 
-    /// Has to follow directly after `admit` has returned `fresh`.
+    /// Stores a command's outcome. Must directly follow an `admit` that returned `fresh`.
     package mutating func keep(_ outcome: Outcome, of command: SessionCommand, at index: Int) {
         precondition(entries[index].session.id == command.session, "an outcome is kept in its own session")
-        // A script whose preconditions have failed, a command that `DeferredCommands` can't take, or a transaction that the leader has to
-        // run, keeps its sequence for the next attempt, and the commands behind it wait for that.
+        // Keep no outcome for a script whose preconditions failed, a command that `DeferredCommands` has no capacity for, or a transaction
+        // that the leader must run. The retry reuses the sequence, and later commands wait for it.
         if case .failed(let failure) = outcome, failure == .outOfOrder || failure == .takesLong { return }
         var kept = outcome
         if command.isPipelinedRead {
@@ -100,7 +101,7 @@ package struct Sessions: Sendable {
         return SessionChanges(changed: changed, removed: removed)
     }
 
-    /// Takes the records as the table holds them, in any order.
+    /// Restores the sessions from the table's records, which may be in any order.
     package init(records: [SessionRecord]) throws(CodingError) {
         for record in records { entries.append(Entry(session: try Session(record: record), isChanged: false)) }
         entries.sort { $0.session.id < $1.session.id }
@@ -111,7 +112,7 @@ package struct Sessions: Sendable {
 
     private mutating func open(_ command: SessionCommand, timeToLive: UInt64, stamp: UInt64) -> Outcome {
         if let index = self.index(of: command.session) {
-            // If an expired or closed session were opened again, it would have forgotten what it has applied.
+            // Never reopen an expired or closed session: it may have forgotten which commands it applied.
             guard takesCommands(index, at: stamp) else { return .failed(.noSession) }
             entries[index].isChanged = true
             entries[index].session.renew(at: stamp, answeredBelow: command.answeredBelow)
@@ -133,9 +134,9 @@ package struct Sessions: Sendable {
         !entries[index].session.isClosed && !entries[index].session.isExpired(at: stamp)
     }
 
-    /// Closes the least recently used session of the node that has the most. The log does not say which processes still run, but that node
-    /// has more sessions than one process opens, and a former process has used its own before the present one began. A wrong guess is
-    /// safe: the node then goes on as after an expiry.
+    /// Closes the least recently used session of the node that has the most. The log does not say which processes still run, but this
+    /// session probably belongs to a dead one: the node has more sessions than one process opens, and a dead process last used its sessions
+    /// before the current one started. A wrong guess is safe: the node recovers as after an expiry.
     private mutating func closeSessionOfFormerProcess() {
         let open = entries.indices.filter { !entries[$0].session.isClosed }
         var countByNode: [UInt16: Int] = [:]

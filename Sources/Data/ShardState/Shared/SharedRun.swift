@@ -1,16 +1,16 @@
 import DecreeCommands
 import DecreeRows
 
-/// One turn of a shared entry: at its own slot, or when some of its keys have become free. A write whose key is free happens now, whatever
-/// becomes of its neighbours.
+/// Runs one turn of a shared entry: at its own slot, or later when some of its keys become free. A write whose key is free runs now, even
+/// if other writes of the entry wait.
 struct SharedRun {
-    /// To remove more expired fields of a hash may take steps.
+    /// If a hash has more expired fields than this, removing them may take several steps.
     private static let dueFieldsMax = 32
 
     private let shared: SharedWrites
     private let command: SessionCommand
     private let slot: UInt64
-    /// It has one outcome for each write, which is `deferred` while the write waits.
+    /// Has one outcome for each write, which is `deferred` while the write waits.
     private(set) var progress: CommandProgress
     private(set) var workLeft: Int
 
@@ -24,7 +24,7 @@ struct SharedRun {
         self.workLeft = workLeft
     }
 
-    /// Returns whether all writes have their outcomes. `locks` is what `DeferredCommands.blockers` says of their keys.
+    /// Runs the writes that can run, and returns whether all writes now have outcomes. `locks` comes from `DeferredCommands.blockers`.
     mutating func proceed<Base: Rows>(
         despite locks: [Key: CommandFailure], _ interpreter: inout Interpreter, on rows: inout Base,
         report: (ApplyEvent, inout Base) throws -> Void
@@ -58,8 +58,8 @@ struct SharedRun {
         return !blockers.values.contains(.deferred)
     }
 
-    /// A new TTL brings the key's whole string into the table's batch, and a batch ends only between entries. Returns false if the write has to
-    /// wait for another turn.
+    /// Charges for setting a TTL, which loads the key's whole string into the table's batch. A batch can end only between entries. Returns
+    /// false if the write must wait for another turn.
     private mutating func chargeRewrite(by write: AnyWrite, in rows: some ReadableRows) throws -> Bool {
         guard write.operation is Expire, try rows.state(of: write.firstKey)?.kind == nil else { return true }
         let work = Work.ofBytes(try rows.length(of: write.firstKey) ?? 0)
@@ -68,7 +68,7 @@ struct SharedRun {
         return true
     }
 
-    /// Returns false if the write has to wait for another turn, which removes more of them.
+    /// Removes expired fields of the hash that the write changes, until few are left. Returns false if that needs another turn.
     private mutating func leaveFewDueFields<Base: Rows>(
         for write: AnyWrite, in rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Bool {

@@ -1,8 +1,8 @@
 package import DecreeCommands
 import DecreeRows
 
-/// Neighbouring short writes of one connection, in one entry of the log (docs/internals/shared-entries.md). They are no transaction: each
-/// has its own outcome and events. The entry's outcome is `Outcome.transaction` with one item for each.
+/// Consecutive short writes of one connection, in one log entry (docs/internals/shared-entries.md). They are not a transaction: each has
+/// its own outcome and events. The entry's outcome is `Outcome.transaction`, with one item for each write.
 ///
 /// The byte form is their number u8, and then for each write:
 ///
@@ -16,7 +16,7 @@ import DecreeRows
 /// The ledger's view `log_payloads` reads this form.
 package struct SharedWrites: Sendable {
     package static let countMax = 64
-    /// Their work is proportional to their operands, so this also bounds the time to apply an entry.
+    /// The work of these writes is proportional to their operands, so this also bounds the time to apply an entry.
     package static let bytesMax = 20 << 10
     private static let writeBytesMax = 2 << 10
 

@@ -1,6 +1,6 @@
 import DecreeRows
 
-/// The keys from `lower` on that are below `upper`. Without `upper` there is no end.
+/// The keys in `lower..<upper`. A nil `upper` means no upper bound.
 package struct KeyBounds: Hashable, Sendable {
     package let lower: [UInt8]
     package let upper: [UInt8]?
@@ -22,7 +22,7 @@ package struct KeyBounds: Hashable, Sendable {
 
     func overlaps(_ other: KeyBounds) -> Bool { contains(other.lower) || other.contains(lower) }
 
-    /// The keys below `other` and those above it, where there are any.
+    /// Returns the non-empty parts of this range below and above `other`.
     package func subtracting(_ other: KeyBounds) -> [KeyBounds] {
         var parts: [KeyBounds] = []
         if lower.precedes(other.lower) { parts.append(KeyBounds(lower: lower, upper: contains(other.lower) ? other.lower : upper)) }

@@ -1,7 +1,7 @@
 package import DecreeRows
 
 extension KeyTransfer {
-    /// Counts the rows of the moving keys, which lie among the shard's own (docs/internals/moving-keys.md, "Counting keys").
+    /// Counts the rows of the moving keys, which are mixed with the shard's own rows (docs/internals/moving-keys.md, "Counting keys").
     package struct Copy: Hashable, Sendable {
         /// What is counted in each database. The order is part of the disk format.
         enum Column: Int, CaseIterable {
@@ -10,28 +10,29 @@ extension KeyTransfer {
             case hashesWithExpiringFields
         }
 
-        /// The largest row id before a merge. Its copied rows come after it.
+        /// The largest row id before a merge. The copied rows have higher ids.
         var rowsBefore: UInt64 = 0
-        /// The rows that a merge has copied, that a split has brought, or that a split has yet to delete: one column after the other, each
-        /// by database. A merge that began below feature level 8 has only the first column.
+        /// The counts of the rows that a merge copied, that a split brought in, or that a split has yet to delete. They are ordered by
+        /// column, then by database. A merge that began below feature level 8 has only the first column.
         package internal(set) var sizes: [UInt64] = []
-        /// The largest row id when `sizes` was last known to be right. Only a complete copy keeps it.
+        /// The largest row id when `sizes` was last known to be correct. Kept only if `isComplete`.
         private(set) var lastRow: UInt64 = 0
 
         static let completeSizeCount: Int = Column.allCases.count * Database.count
 
         package init() {}
 
-        /// Whether the copy has all columns, and stays right across flushes and attempts.
+        /// Whether `sizes` has all columns. Only then does it stay correct across flushes and attempts.
         var isComplete: Bool { sizes.count == Self.completeSizeCount }
 
         func size(_ column: Column, in database: Database) -> UInt64 { sizes.dropFirst(Self.index(of: column, in: database)).first ?? 0 }
 
-        /// Call this whenever `sizes` has got new rows.
+        /// Updates `lastRow`. Call this whenever rows were added to `sizes`.
         mutating func noteLastRow(of rows: some ReadableRows) { if isComplete { lastRow = rows.largestID } }
 
-        /// Only a flush deletes counted rows without changing `sizes`. It leaves no older row in its database, and ids are never used again.
-        /// This reads only the rows since `lastRow`: the first database has no index, so its oldest row may lie behind all others.
+        /// Whether the database was flushed since `lastRow`. Only a flush deletes counted rows without updating `sizes`. It leaves no older
+        /// row in its database, and ids are never reused. This reads only the rows after `lastRow`: database 0 has no index, so finding its
+        /// oldest row could scan all others.
         func isFlushed(in database: Database, of rows: some ReadableRows) throws -> Bool {
             let rowCount = rows.size(of: database)
             guard rowCount > 0 else { return true }
@@ -39,7 +40,7 @@ extension KeyTransfer {
             return try rows.keys(after: lastRow, limit: Int(rowCount), onlyIn: database).count == rowCount
         }
 
-        /// Each step of a transfer calls this, which keeps `isFlushed` cheap.
+        /// Zeroes the counts of flushed databases. Each step of a transfer calls this, which keeps `isFlushed` cheap.
         mutating func forgetFlushedRows(of rows: some ReadableRows) throws {
             guard isComplete else { return }
             for database in Self.databases where try size(.keys, in: database) > 0 && isFlushed(in: database, of: rows) {

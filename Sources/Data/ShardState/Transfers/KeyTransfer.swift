@@ -1,12 +1,12 @@
 package import DecreeRows
 
-/// Keys that move from one shard to another while both serve (docs/internals/moving-keys.md). Both shards have a record of it.
+/// A range of keys that moves from one shard to another while both keep serving (docs/internals/moving-keys.md). Both shards record it.
 ///
-/// A shard's first range is recorded as keys that come to it, without an attempt.
+/// A shard's initial range is recorded as an incoming transfer without an attempt.
 package struct KeyTransfer: Hashable, Sendable {
-    /// Which way the keys take. A shard has one transfer for each. The other shard is named by its number.
+    /// The direction of a transfer, and the number of the other shard. A shard has at most one transfer for each link.
     package enum Link: Hashable, Comparable, Sendable {
-        /// The keys with which this shard begins.
+        /// The shard's initial keys.
         case first
         case split(to: UInt32)
         case mergeInto(UInt32)
@@ -15,24 +15,25 @@ package struct KeyTransfer: Hashable, Sendable {
 
     /// The numbers are part of the disk format.
     package enum Stage: UInt8, Hashable, Sendable {
-        /// The keys stay where they are. An operator has ended a split for good, or a flush has spoilt one attempt of a merge.
+        /// The keys stay where they are: an operator cancelled a split for good, or a flush invalidated one attempt of a merge.
         case calledOff = 0
-        /// The keys are copied, and their former shard serves them.
+        /// The keys are being copied, and the source shard still serves them.
         case copying = 1
-        /// Neither shard serves the keys, until the new one has their last changes.
+        /// Neither shard serves the keys, until the receiver has their last changes.
         case handingOver = 2
-        /// The new shard serves the keys. The former one still has their rows.
+        /// The receiver serves the keys. The source still has their rows.
         case handedOver = 3
-        /// The former shard has deleted the rows.
+        /// The source has deleted the rows.
         case finished = 4
     }
 
     package let link: Link
     package let keys: KeyBounds
-    /// Each attempt to copy the keys has a higher number: the slot in which the former shard began it, unless the last one was higher.
+    /// The number of the attempt to copy the keys. It always increases: it is the slot at which the source began the attempt, unless the
+    /// previous number was higher.
     package internal(set) var attempt: UInt64
     package internal(set) var stage: Stage
-    /// Where keys have come to this shard: as many slots as the former one had used. See `KeyTransfers.modifiedSlot`.
+    /// For incoming keys, how many slots the source shard had used. See `KeyTransfers.modifiedSlot`.
     package internal(set) var slotsBefore: UInt64
     /// Empty for a split below feature level 8.
     package internal(set) var copy: Copy
@@ -46,7 +47,7 @@ package struct KeyTransfer: Hashable, Sendable {
         self.copy = copy
     }
 
-    /// The number of the shard that gets the keys. Nil where they come to this one.
+    /// The number of the shard that receives the keys. Nil for an incoming transfer.
     package var receiver: UInt32? {
         switch link {
         case .split(let receiver), .mergeInto(let receiver): receiver
@@ -54,7 +55,7 @@ package struct KeyTransfer: Hashable, Sendable {
         }
     }
 
-    /// The range with which the shard has begun, or for which it waits. No keys have been copied.
+    /// Whether this only records the range that the shard started with or waits for. No keys were copied.
     package var isFirstRange: Bool { attempt == 0 }
 
     /// This shard has begun to serve the keys.
@@ -73,7 +74,7 @@ extension KeyTransfer.Link {
 
     var isMergeFrom: Bool { if case .mergeFrom = self { true } else { false } }
 
-    /// As the table has it: a shard's number, plus 2^32 for a merge into it, and 2^33 for one from it. The first keys have -1.
+    /// The link as the table stores it: the other shard's number, plus 2^32 for `mergeInto` or 2^33 for `mergeFrom`. `first` is -1.
     package var number: Int64 {
         switch self {
         case .first: -1
@@ -92,8 +93,8 @@ extension KeyTransfer.Link {
     }
 }
 
-/// The byte form: the link's number + 1 as a varint; the lower bound; the optional upper one; attempt u64, stage u8, slots u64. Keys that come
-/// by a merge also have their `Copy`. Other transfers have it if bit 7 of the stage is set.
+/// The byte form: the link's number + 1 as a varint; the lower bound; the optional upper bound; attempt u64, stage u8, slots u64. The
+/// `Copy` follows for an incoming merge, and for any other transfer if bit 7 of the stage is set.
 extension KeyTransfer: ByteForm {
     private static let hasCopy: UInt8 = 0x80
 

@@ -11,7 +11,7 @@ extension KeyTransfers {
         let step: TransferCommand = command.step
         switch step {
         case .claim(let keys, let isAwaited):
-            // A split empties the shard that awaits its keys, so a shard that has rows must not start to await any.
+            // A split empties the shard that awaits its keys, so a shard that has rows must not start awaiting keys.
             let mayClaim = isAwaited ? incoming == nil && rows.count == 0 : incoming?.isFirstRange ?? true
             if mayClaim { self[.first] = KeyTransfer(.first, keys: keys, attempt: 0, stage: isAwaited ? .copying : .finished) }
             return .done
@@ -66,7 +66,7 @@ extension KeyTransfers {
         case .open(let attempt, let time, let slotsBefore, let recordsSizes):
             guard self[link]?.attempt == attempt, self[link]?.stage != .calledOff else { return .failed(.transferOutdated) }
             if recordsSizes, link == .first, isCopying(attempt) { self[link]?.copy.sizes = Copy.sizes(of: rows) }
-            // Adopts the former shard's time, so that keys that had expired there stay expired.
+            // Adopt the source shard's time, so that keys that had expired there stay expired.
             rows.advance(to: time)
             self[link]?.stage = .handedOver
             self[link]?.slotsBefore = slotsBefore
@@ -77,10 +77,10 @@ extension KeyTransfers {
     private mutating func begin(_ link: KeyTransfer.Link, _ keys: KeyBounds, slot: UInt64) -> Outcome {
         let existing: KeyTransfer? = self[link]
         let stage: KeyTransfer.Stage = existing?.stage ?? .copying
-        // A shard may give away only keys that it has received. To give away all, it has to know its range.
+        // A shard may give away only keys that it has received. To merge into another shard, it must know its own range.
         let knowsKeys: Bool = if case .mergeInto = link { incoming != nil } else { true }
         guard stage != .copying || knowsKeys && hasReceived(keys) else { return .failed(.keysElsewhere) }
-        // The attempts of an established departure go on from its number, which is above all that a lost group has used.
+        // Continue from the attempt number that `establish` recorded, which is above any that a lost group used.
         let attempt = max(slot, (existing?.attempt ?? 0) &+ 1)
         self[link] = KeyTransfer(
             link, keys: stage == .copying ? keys : existing?.keys ?? keys, attempt: attempt, stage: stage,
@@ -109,7 +109,8 @@ extension KeyTransfers {
         let existing: KeyTransfer? = self[link]
         if existing?.hasArrived == true { return .integer(1) }
         guard attempt > existing?.attempt ?? 0 else { return .failed(.transferOutdated) }
-        // A split would still empty this shard. And its keys must have no gap: a command with a pattern names only the two ends of its range.
+        // Refuse while a split could still empty this shard. The merged range must also be adjacent, since a command with a pattern names
+        // only the two ends of its range.
         let lowest: [UInt8]? = all.filter(\.hasArrived).map(\.keys.lower).min { $0.precedes($1) }
         guard incoming?.hasArrived == true, keys.upper == lowest else { return .failed(.keysElsewhere) }
         var copy = Copy()
@@ -127,7 +128,7 @@ extension KeyTransfers {
     /// The most rows that one command examines.
     private static let removedPerStepMax = 500
 
-    /// Returns the id after which to go on, or 0 at the end.
+    /// Deletes the transfer's rows in one page after `id`. Returns the id after which to continue, or 0 at the end.
     private static func removeRows(of transfer: inout KeyTransfer, after id: UInt64, from rows: inout some Rows) throws -> UInt64 {
         try transfer.copy.forgetFlushedRows(of: rows)
         let page = try rows.keys(after: id, limit: removedPerStepMax)
@@ -138,7 +139,7 @@ extension KeyTransfers {
         return page.count < removedPerStepMax ? 0 : page.last?.id ?? 0
     }
 
-    /// Returns false if the shard lacks the collection to which the part belongs.
+    /// Writes one transferred row. Returns false if the shard lacks the collection to which it belongs.
     private static func put(_ part: TransferredRow, slot: UInt64, on rows: inout some Rows) throws -> Bool {
         switch part {
         case .removed(let key): _ = try rows.remove(key)
@@ -158,7 +159,7 @@ extension KeyTransfers {
         case .elements(let key, let changes):
             guard var collection = try existing(key, rows) else { return false }
             for change in changes { try rows.change(change.subkey, to: change.value, in: &collection) }
-            // Keeps the key's modified slot. A change of elements also changes the key's row, and the former shard resends that row.
+            // Keep the key's modified slot. Changing elements also changes the key's row, and the source shard resends that row.
             try rows.put(key, collection, expiry: .unchanged, slot: try rows.state(of: key)?.modifiedSlot ?? slot)
         }
         return true

@@ -2,13 +2,14 @@ import DecreeCommands
 import DecreeInvariants
 package import DecreeRows
 
-/// All transfers of a shard's keys. They are replicated state beside its rows.
+/// All key transfers of a shard. This is replicated state, stored alongside the rows.
 ///
-/// No key comes back to a shard that it has left. So a shard serves the keys that have arrived and have not left, in whatever order.
+/// A key never returns to a shard that it has left. So a shard serves the keys that have arrived and have not left, and the order of the
+/// transfers does not matter.
 package struct KeyTransfers: Hashable, Sendable {
     /// Ascending by link.
     package let all: [KeyTransfer]
-    /// Most shards of small clusters need not look at a command's keys.
+    /// Whether the shard serves every key, as most shards of small clusters do. A command's keys then need no check.
     let servesAll: Bool
 
     package init(_ all: [KeyTransfer] = []) {
@@ -21,7 +22,7 @@ package struct KeyTransfers: Hashable, Sendable {
         self.init([KeyTransfer(.first, keys: keys, attempt: 0, stage: .finished)] + departures)
     }
 
-    /// The shard's first keys come from another shard, which still serves them.
+    /// Whether the shard's initial keys are still coming from another shard.
     var isArriving: Bool { incoming.map { $0.stage < .handedOver } ?? false }
 
     /// Whether this attempt may still write into the shard.
@@ -29,10 +30,10 @@ package struct KeyTransfers: Hashable, Sendable {
         self[link]?.attempt == attempt && self[link]?.stage == .copying
     }
 
-    /// The shard's first range. Nil below feature level 3, unless a split has brought keys here.
+    /// The shard's initial range. Nil below feature level 3, unless a split brought keys here.
     package var incoming: KeyTransfer? { all.first.flatMap { $0.link == .first ? $0 : nil } }
 
-    /// The transfer of all keys that the shard has left.
+    /// The merge that moves all of this shard's remaining keys to another shard, if there is one.
     package var merge: KeyTransfer? { all.first { if case .mergeInto = $0.link { true } else { false } } }
 
     package internal(set) subscript(link: KeyTransfer.Link) -> KeyTransfer? {
@@ -52,7 +53,7 @@ package struct KeyTransfers: Hashable, Sendable {
 
     private func arrival(of key: [UInt8]) -> KeyTransfer? { all.last { $0.hasArrived && $0.keys.contains(key) } }
 
-    /// Whether all of these keys have come here, even if they have left since.
+    /// Whether all of these keys have arrived here, even if they have left since.
     package func hasReceived(_ keys: KeyBounds) -> Bool {
         receivedRanges.reduce([keys]) { missing, range in missing.flatMap { $0.subtracting(range) } }.isEmpty
     }
@@ -61,17 +62,17 @@ package struct KeyTransfers: Hashable, Sendable {
         incoming == nil ? [.all] : all.filter(\.hasArrived).map(\.keys).sorted { $0.lower.precedes($1.lower) }
     }
 
-    /// Whether the shard still has all of these keys that it has ever served.
+    /// Whether no key in these ranges has left the shard, and its initial keys have arrived.
     func serves(_ ranges: [KeyBounds]) -> Bool {
         ranges.isEmpty || !isArriving && !all.contains { $0.hasLeft && ranges.contains(where: $0.keys.overlaps) }
     }
 
-    /// The same as ranges, ascending.
+    /// The ranges that the shard serves, in ascending order.
     package var servedRanges: [KeyBounds] {
         all.filter(\.hasLeft).reduce(receivedRanges) { ranges, transfer in ranges.flatMap { $0.subtracting(transfer.keys) } }
     }
 
-    /// Whether a scan meets the key here. It comes to the other shard later, which shows its keys once it serves them.
+    /// Whether a scan of this shard returns the key. A scan reaches the receiving shard later, which returns the key once it serves it.
     func shows(_ key: [UInt8]) -> Bool {
         hasReceived(key) && !all.contains { $0.hasLeft && $0.stage >= .handedOver && $0.keys.contains(key) }
     }
@@ -82,15 +83,15 @@ package struct KeyTransfers: Hashable, Sendable {
         var size = KeyTransfer.Copy.size(column, in: database, of: rows)
         for transfer in all where !transfer.hasArrived && transfer.copy.size(column, in: database) > 0 {
             let copy = transfer.copy
-            // A flush would have called a merge off.
+            // A merge that is still copying has its rows: a flush would have cancelled it.
             let hasRows = try transfer.stage == .copying || copy.isComplete && !copy.isFlushed(in: database, of: rows)
             if hasRows { size -= min(size, copy.size(column, in: database)) }
         }
         return Int64(clamping: size)
     }
 
-    /// False during a hand-over, when the receiver may count the keys already. Also false while a merge that began below feature level 8
-    /// may have rows of an earlier attempt, which it does not count.
+    /// Whether `size` is reliable. False during a handover, when the receiver may count the keys already. Also false while a merge that
+    /// began below feature level 8 may have uncounted rows of an earlier attempt.
     var knowsSizes: Bool {
         all.allSatisfy { transfer in
             guard transfer.link.isMergeFrom, !transfer.hasArrived else { return transfer.stage != .handingOver }
@@ -110,7 +111,7 @@ package struct KeyTransfers: Hashable, Sendable {
 
     private var bounds: [Key] { all.map(\.keys.lower) + all.compactMap(\.keys.upper) }
 
-    /// Whatever is handed over must not change until the other shard has it.
+    /// False while keys are arriving or being handed over, since they must not change until the receiver has them.
     private var allowsFlush: Bool { !isArriving && !all.contains { $0.stage == .handingOver } }
 
     /// Whether keys are being copied to this shard, or from it.
@@ -119,29 +120,30 @@ package struct KeyTransfers: Hashable, Sendable {
     /// Whether a merge is copying rows to this shard.
     var isMerging: Bool { all.contains(where: Self.isMergedCopy) }
 
-    /// A flush deletes the copied rows with the shard's own, so their attempts must not open.
+    /// Cancels the incoming merges that are still copying. A flush deletes their rows with the shard's own, so those attempts must not
+    /// complete.
     mutating func callOffMergedCopies() {
         for transfer in all where Self.isMergedCopy(transfer) { self[transfer.link]?.stage = .calledOff }
     }
 
     private static func isMergedCopy(_ transfer: KeyTransfer) -> Bool { transfer.link.isMergeFrom && transfer.stage == .copying }
 
-    /// The slot by which `WATCH` knows the last change of a key, so that no two changes have the same, though the key's shards count their slots apart.
-    /// A row that has moved keeps what its former shard said, as a negative number.
+    /// The version of a key for `WATCH`. It adds the slots of the key's previous shard, so that no two changes get the same version
+    /// although each shard numbers its own slots. A transferred row stores its version from the source shard, negated.
     func modifiedSlot(of key: [UInt8], _ state: KeyState) -> UInt64 {
         let slot: UInt64 = state.modifiedSlot
         return Int64(bitPattern: slot) < 0 ? 0 &- slot : slot &+ ((arrival(of: key) ?? incoming)?.slotsBefore ?? 0)
     }
 
-    /// As many slots as any shard had used whose keys have come here.
+    /// The highest number of slots that any shard had used when its keys moved here.
     package var slotsBefore: UInt64 { all.reduce(0) { max($0, $1.slotsBefore) } }
 
-    /// What the row of a key gets that has moved here. Without a slot of its former shard it counts as changed.
+    /// The modified slot to store for a transferred row. Without a version from the source shard, the key counts as changed.
     static func storedSlot(former: UInt64?, own: UInt64) -> UInt64 { former.map { 0 &- $0 } ?? own }
 }
 
-/// The answer to `Query.transfers`. A node of release 0.7.0 skips a transfer that has a complete copy. So each comes without it, and
-/// the first range again with it.
+/// The answer to `Query.transfers`. A node of release 0.7.0 skips a transfer that has a complete `Copy`. So each transfer is sent without
+/// one, and the initial range is sent again with it.
 extension KeyTransfers {
     var outcome: Outcome {
         let plain = all.map { transfer in

@@ -1,43 +1,44 @@
 package import DecreeRows
 
-/// What the shard that has keys, and the one that gets them, write into their logs while the keys move.
+/// A log command of the source shard or the receiving shard, while keys move between them.
 package enum TransferCommand: Hashable, Sendable {
-    /// Records the shard's first range: it serves these keys and no others. If they are awaited, it serves none before a split has brought them.
+    /// Records the shard's initial range: it serves these keys and no others. With `isAwaited`, it serves none until a split has brought
+    /// them.
     case claim(KeyBounds, isAwaited: Bool)
-    /// Records the first range of an empty shard, and the keys that may have left it: an earlier group of this shard may have given them
-    /// away, and then have been lost.
+    /// Records the initial range of an empty shard, and the keys that may have left it: an earlier group of this shard may have given them
+    /// away before it was lost.
     case establish(KeyTransfers)
 
-    // To the shard that has the keys.
+    // Commands for the source shard.
 
     /// Begins a new attempt to copy the keys. The outcome is its number, and the stage that the transfer had reached before.
     case begin(receiver: UInt32, KeyBounds)
-    /// The split does not happen. If the keys have left, the outcome is the stage of their transfer.
+    /// Cancels the split. If the keys have already left, the outcome is the stage of their transfer.
     case callOff(receiver: UInt32)
-    /// The receiver has lost what it had, and the keys are served here again.
+    /// Resumes serving the keys here, because the receiver lost its copy.
     case takeBack(receiver: UInt32, attempt: UInt64)
-    /// The shard does not serve the keys any more. The outcome is the log's time, and how many slots have been used.
+    /// Stops serving the keys. The outcome is the log's time, and the number of slots used.
     case handOver(receiver: UInt32, attempt: UInt64)
-    /// The receiver serves the keys: deletes some of their rows whose ids are above `after`. The outcome is where to go on, or 0 at the
-    /// end. The first step brings `sizes`, the counts of those rows, as the receiver's `KeyTransfer.Copy` has them.
+    /// Deletes some of the moved rows with ids above `after`, once the receiver serves the keys. The outcome is the id after which to
+    /// continue, or 0 at the end. The first step carries `sizes`, the counts of those rows from the receiver's `KeyTransfer.Copy`.
     case remove(receiver: UInt32, after: UInt64, sizes: [UInt64] = [])
 
-    // To the shard that gets the keys.
+    // Commands for the receiving shard.
 
     /// Empties the shard for the keys of a new attempt. The outcome is 1 if the shard serves them already, and otherwise 0.
     /// With `keepsSizes`, a merge goes on counting the rows of its earlier attempts until `clear` has deleted them.
     case prepare(attempt: UInt64, KeyBounds, keepsSizes: Bool = false)
     /// For a merge, where `prepare` can't empty the shard: deletes some rows of earlier attempts, as `remove` does.
     case clear(attempt: UInt64, after: UInt64)
-    /// Only the former shard decides what has expired, so the rows are written as if no time had passed. Release 0.2.0 went by this shard's time.
+    /// Writes copied rows. Only the source shard decides what has expired, so this shard's time is ignored. Release 0.2.0 used it.
     case put(attempt: UInt64, [TransferredRow], ignoresExpiry: Bool = true)
     case libraries(attempt: UInt64, LibraryChange)
-    /// The former shard's versions for `WATCH`, as of the hand-over.
+    /// The source shard's versions of absent keys for `WATCH`, as of the handover.
     case absentKeys(attempt: UInt64, AbsentKeys)
-    /// The shard has all keys, and serves them from now on. With `recordsSizes` it notes how many it has got, for `remove`.
+    /// Starts serving the keys, all of which have arrived. With `recordsSizes` it records their counts, for `remove`.
     case open(attempt: UInt64, time: UInt64, slotsBefore: UInt64, recordsSizes: Bool = false)
 
-    /// One of the steps above, for a merge. Both shards get it in this form, which names the one whose keys move.
+    /// Wraps one of the steps above for a merge, and names the source shard. Both shards get their steps in this form.
     indirect case merge(of: UInt32, TransferCommand)
 
     /// The command without its `merge`.
@@ -70,12 +71,13 @@ package enum TransferCommand: Hashable, Sendable {
     }
 }
 
-/// A part of a key that moves. `modifiedSlot` is what `WATCH` knows the key by in its former shard.
+/// A part of a key that is being transferred. `modifiedSlot` is the key's version for `WATCH` in the source shard.
 package enum TransferredRow: Hashable, Sendable {
     case string(key: [UInt8], value: [UInt8], expiresAt: UInt64?, modifiedSlot: UInt64? = nil)
-    /// The key's row alone. `isNew`: the receiver has no such collection yet, and drops whatever the key has there.
+    /// The key's row, without elements. `isNew` means that the receiver does not have this collection yet, and drops whatever the key
+    /// holds.
     case collection(key: [UInt8], Collection, expiresAt: UInt64?, isNew: Bool, modifiedSlot: UInt64? = nil)
-    /// Elements of a collection that the receiver has. An element without a value is gone.
+    /// Changed elements of a collection that the receiver already has. A nil value deletes the element.
     case elements(key: [UInt8], [ChangedElement])
     case removed(key: [UInt8])
 
@@ -101,8 +103,8 @@ package enum TransferredRow: Hashable, Sendable {
     fileprivate var hasOrder: Bool { if case .collection(_, let collection, _, _, _) = self { collection.order != nil } else { false } }
 }
 
-/// The byte form: what it is u8, then the operands in their order. Shards are u32; attempts, ids, times and slots u64; keys as in `KeyTransfer.swift`;
-/// rows as a count and each, and sizes likewise, as varints.
+/// The byte form: a tag u8, then the operands in order. Shards are u32. Attempts, ids, times and slots are u64. Key bounds are as in
+/// `KeyTransfer.swift`. Rows and sizes are lists with a varint count, and each size is a varint.
 extension TransferCommand {
     var byteCount: Int {
         switch self {
@@ -202,9 +204,11 @@ extension KeyBounds {
     }
 }
 
-/// The byte form: 1 string, 2 collection, 3 new collection, 4 elements or 5 removed u8; the key; then a value and when it expires u64 (0 for never); or
-/// the collection's kind u8, bytes and expiry; or a count of elements, each with its subkey and its optional value. If the first byte has bit 7 set,
-/// the modified slot follows it as a varint.
+/// The byte form: a tag u8 (1 string, 2 collection, 3 new collection, 4 elements, 5 removed), the modified slot as a varint if the tag has
+/// bit 7 set, and the key. Then one of these follows:
+/// - for a string, the value and its expiry u64 (0 for never)
+/// - for a collection, its kind u8, bytes and expiry
+/// - for elements, their count, and each one's subkey and optional value
 extension TransferredRow {
     private static let hasSlot: UInt8 = 0x80
 

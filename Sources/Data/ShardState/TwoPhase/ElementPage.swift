@@ -1,10 +1,11 @@
 package import DecreeCommands
 package import DecreeRows
 
-/// Elements that a coordinator may need later. It does not know their sizes, so the shard may give fewer than it asks for.
+/// A request to prefetch elements that a coordinator may need later. The coordinator does not know their sizes, so the shard may return
+/// fewer than requested.
 package struct ElementPage: Hashable, Sendable {
     static let bytesMax: Int = 128 << 10
-    /// The table reads so many at once, however long they are.
+    /// The maximum number of elements per read of the table, whatever their size.
     private static let batchMax: Int = 64
 
     let collection: UInt64
@@ -17,7 +18,7 @@ package struct ElementPage: Hashable, Sendable {
         self.countMax = countMax
     }
 
-    /// The first elements of the range, as `Query.elements` answers, and whether those are all.
+    /// Splits an answer into the first elements of the range, in the form of `Query.elements`, and whether they are the whole range.
     package static func parts(of outcome: Outcome) -> (values: Outcome, isWhole: Bool)? {
         if case .items(let parts) = outcome, parts.count == 2 { (parts[0], parts[1] == .integer(1)) } else { nil }
     }

@@ -1,12 +1,13 @@
 import DecreeInvariants
 import DecreeRows
 
-/// The locks of a shard's transactions, so that a command's check costs as much as its own keys, however many transactions are open.
+/// The locks of a shard's transactions, counted by key. So the cost of checking a command depends on its own keys, and not on the number of
+/// open transactions.
 struct LockCounts: Sendable {
     private var readWriteSets: [TransactionID: ReadWriteSet] = [:]
     private var readers: [Key: Int] = [:]
     private var writers: [Key: Int] = [:]
-    /// Those that lock whole databases. The counts do not say everything about them.
+    /// The transactions that lock whole databases, which the counts by key do not cover.
     private var wide: Set<TransactionID> = []
 
     var isEmpty: Bool { readWriteSets.isEmpty }

@@ -3,9 +3,9 @@ package import DecreeCommands
 import DecreeHashing
 package import DecreeRows
 
-/// A coordinator's read of one shard. It never waits: if a key is locked, its answer is `conflict`.
+/// A coordinator's read of one shard. It never waits: if a key is locked, the answer is `conflict`.
 ///
-/// The answer has a stamp for each key. A second read that finds the same stamps shows that the keys have not changed in between.
+/// The answer has a version stamp for each key. If a second read finds the same stamps, the keys did not change in between.
 package struct PartRead: Hashable, Sendable {
     /// When a shard was read.
     package struct Moment: Hashable, Sendable {
@@ -14,20 +14,21 @@ package struct PartRead: Hashable, Sendable {
         package let largestID: UInt64
     }
 
-    /// The locks of this transaction are not in the way.
+    /// The transaction whose locks do not block this read.
     package var holder: TransactionID?
     package var keys: [Key] = []
     /// Whether the answer has the rows of `keys`, and the elements of small collections.
     package var wantsRows: Bool = false
-    /// For a read of all keys: those that the coordinator expects here.
+    /// For a read of all keys, the ranges that the coordinator expects this shard to serve.
     package var ranges: [KeyBounds] = []
-    /// The first read, if this one checks it.
+    /// When the first read happened, if this read validates it.
     package var since: Moment?
     /// Further reads, as of the same slot.
     package var transaction = Transaction(conditions: [], commands: [])
-    /// Of collections of `keys`.
+    /// Elements to prefetch from the collections at `keys`.
     package var pages: [ElementPage] = []
-    /// TTLs may count from the answer's time, so the leader has to give it. The byte form lacks this, since only a leader gets that.
+    /// Whether a write may compute TTLs from the answer's time, so that the leader must answer. It is not encoded, since an encoded read
+    /// always goes to the leader.
     package var isForWrite: Bool = false
 
     package init() {}
@@ -38,7 +39,7 @@ package struct PartRead: Hashable, Sendable {
         return readWriteSet
     }
 
-    /// A collection comes with its elements up to these sizes. Each further read would cost a round trip.
+    /// A collection within these limits is returned with its elements, since each further read would cost a round trip.
     private static let smallCollection: (elements: Int, bytes: Int) = (128, 32 << 10)
 
     func answer(from rows: some ReadableRows, at time: UInt64, _ interpreter: Interpreter) throws -> Outcome {
@@ -53,17 +54,17 @@ package struct PartRead: Hashable, Sendable {
         var found: [Outcome] = []
         var byteCount: Int = 0
         for key in keys where wantsRows {
-            // The coordinator then asks for fewer keys.
+            // The coordinator then retries with fewer keys.
             guard byteCount <= Outcome.transactionBytesMax else { return .failed(.answersTooLarge) }
             found.append(.items([try Interpreter.row(of: key, in: rows, withOrder: false), try elements(of: key, in: rows)]))
             byteCount += found[found.count - 1].byteCount
         }
-        // A long answer must still fit into its message.
+        // Skip the pages if the answer is already long, so that it still fits into a message.
         let ahead: [Outcome] = try pages.map { own.byteCount > ElementPage.bytesMax ? .done : try $0.answer(from: rows) }
         return .transaction([moment, .integers(try stamps(in: rows, at: now)), .items(found)] + outcomes + ahead)
     }
 
-    /// A stamp is nil if the key may have changed without a trace in its row.
+    /// Returns each key's version stamp, or nil for a key that may have changed without a trace in its row.
     private func stamps(in rows: some ReadableRows, at time: UInt64) throws -> [Int64?] {
         let states: [KeyState?] = try keys.map(rows.state)
         let absent: [Key] = zip(keys, states).filter { $0.1 == nil }.map(\.0)
@@ -72,7 +73,7 @@ package struct PartRead: Hashable, Sendable {
             guard let state else { return wasAnyMade ? nil : 0 }
             let version: UInt64 = Checksum.combine(state.modifiedSlot, state.expiresAt ?? 0)
             guard state.kind != nil, let collection = try rows.collection(of: key) else { return Int64(bitPattern: version | 1) }
-            // The first read has to wait until the log's time has passed such a field.
+            // A field expires in this interval. A first read must wait until the log's time has passed its expiry.
             if collection.kind == .hash, !collection.details.isEmpty, case let start = min(since?.time ?? .max, rows.time), start < time,
                 try rows.hasFields(of: collection, expiringAfter: start, through: time)
             {
@@ -82,7 +83,8 @@ package struct PartRead: Hashable, Sendable {
         }
     }
 
-    /// The order of a small collection follows its elements, or stands in their place. A coordinator of release 0.3.0 ignores it there.
+    /// Returns a collection's elements if it is small. Its `order` follows the elements or replaces them, where a coordinator of release
+    /// 0.3.0 ignores it.
     private func elements(of key: Key, in rows: some ReadableRows) throws -> Outcome {
         guard try rows.state(of: key)?.kind != nil, let collection = try rows.collection(of: key) else { return .done }
         let withoutElements: Outcome = collection.order.map { .value($0) } ?? .done
@@ -100,17 +102,17 @@ package struct PartRead: Hashable, Sendable {
     }
 }
 
-/// What a shard has answered to a `PartRead`.
+/// A shard's answer to a `PartRead`.
 package struct PartAnswer: Sendable {
     package let moment: PartRead.Moment
     package let stamps: [Int64?]
-    /// For each key its row, as in `Query.rows`, and all of its elements, as in `Query.elements`, if it has few.
+    /// For each key, its row as in `Query.rows`. For a small collection, also all its elements as in `Query.elements`.
     package let rows: [(row: Outcome, elements: Outcome)]
-    /// Those of the transaction's commands.
+    /// The outcomes of the read's `transaction`.
     package let outcomes: [Outcome]
     package let pages: [Outcome]
 
-    /// Nil if the shard has refused the read.
+    /// Decodes the answer. Returns nil if the shard refused the read.
     package init?(_ outcome: Outcome, to read: PartRead) {
         let end: Int = 3 + read.transaction.commands.count
         guard case .transaction(let all?) = outcome, all.count == end + read.pages.count, case .integers(let numbers) = all[0],
@@ -124,7 +126,7 @@ package struct PartAnswer: Sendable {
         guard rows.count == (read.wantsRows ? stamps.count : 0) else { return nil }
     }
 
-    /// The order of the collection in `rows[index]`, which has only its `summary`.
+    /// Returns the `order` of the collection in `rows[index]`. The row itself has only the collection's `summary`.
     package func order(at index: Int) -> Bytes? {
         switch rows[index].elements {
         case .value(let order): order
@@ -134,8 +136,8 @@ package struct PartAnswer: Sendable {
     }
 }
 
-/// The byte form: flags u8 (1 with a holder, 2 if it wants rows, 4 with a first read, 8 with pages); the holder; the first read's time u64 and largest row
-/// id u64; the lists of keys and of ranges; the list of pages; the transaction.
+/// The byte form: flags u8 (1 with a holder, 2 if it wants rows, 4 with a first read, 8 with pages); the holder; the first read's time u64
+/// and largest row id u64; the lists of keys and of ranges; the list of pages; the transaction.
 extension PartRead {
     var byteCount: Int {
         keys.reduce(transaction.byteCount + ranges.byteCount + 40) { $0 + $1.count + 3 } + pages.reduce(0) { $0 + $1.byteCount }

@@ -7,7 +7,7 @@ struct Participant {
     let step: TwoPhaseCommand
     /// The entry that holds `step`.
     let command: SessionCommand
-    /// The present entry's. A command that has waited has an earlier one of its own.
+    /// The slot of the current entry. For a command that waited, it is later than the command's own slot.
     let slot: UInt64
 
     func perform<Base: Rows>(
@@ -19,7 +19,7 @@ struct Participant {
         case .prepare(let prepare): return try request(prepare.id, mayWait: prepare.mayWait, &deferred, interpreter, rows)
         case .ask(let id): return deferred.parts.vote(on: id).outcome
         case .commit(let id, let slots): return try commit(id, slots, &deferred, &interpreter, on: &rows, report: report)
-        // A late question may have been answered "never" after a commit was forgotten.
+        // A late `ask` may have been answered "never" after a commit was forgotten, so ignore an abort of a committed part.
         case .abort(let id): if deferred.parts[id]?.open.state != .committed { deferred.parts[id] = nil }
         case .stall(let id): if deferred.parts[id]?.open.state == .prepared { deferred.parts[id]?.open.state = .stalled }
         case .forget(let ids): for id in ids where deferred.parts[id]?.open.state == .committed { deferred.parts[id] = nil }
@@ -30,7 +30,7 @@ struct Participant {
     private func request(
         _ id: TransactionID, mayWait: Bool, _ deferred: inout DeferredCommands, _ interpreter: Interpreter, _ rows: some Rows
     ) throws -> Outcome {
-        // The commands that wait for its own locks go on waiting.
+        // Commands that wait for this transaction's own locks do not block it. They keep waiting.
         let readWriteSet: ReadWriteSet = step.readWriteSet
         let held: ReadWriteSet? = deferred.parts.unlock(id)
         let needed: ReadWriteSet = held.map(readWriteSet.subtracting) ?? readWriteSet
@@ -45,13 +45,13 @@ struct Participant {
     }
 
     private func serves(_ interpreter: Interpreter) -> Bool {
-        // A part without keys would keep a shard in use that may be removed.
+        // Refuse in a shard that was merged away. Even a part without keys would keep it in use, although it may be removed.
         guard interpreter.transfers.merge?.hasLeft != true else { return false }
         guard case .prepare(let prepare) = step else { return interpreter.serves(command.mutation, rules: command.rules) }
         return interpreter.serves(.transaction(prepare.transaction), rules: command.rules) && interpreter.transfers.serves(prepare.ranges)
     }
 
-    /// Requires that no other command is in the way of `readWriteSet`.
+    /// Takes the locks or prepares, and returns the vote. Requires that no other command blocks `readWriteSet`.
     func acquire(_ readWriteSet: ReadWriteSet, in parts: inout TransactionParts, _ interpreter: Interpreter, _ rows: some Rows) throws
         -> Vote
     {
@@ -72,9 +72,10 @@ struct Participant {
     ) throws -> Vote {
         let vote: Vote = try interpreter.vote(on: request.transaction, of: command, slot: slot, over: rows)
         guard case .prepared(_, let outcomes) = vote else { return vote }
-        // The transaction has found these keys. No reader may find them gone, and then miss its writes in another shard.
+        // Lock read keys that may expire exclusively. Otherwise a reader could see one expired, and then miss the transaction's writes in
+        // another shard.
         var locks: ReadWriteSet = readWriteSet
-        // The order of reads decides what the table's cache keeps, and a simulation has to repeat.
+        // Sort for repeatable simulations: the order of reads decides what the table's cache keeps.
         for key in readWriteSet.reads.sorted(by: { $0.lexicographicallyPrecedes($1) }) where try Self.mayExpire(key, in: rows) {
             locks.write(key)
         }
@@ -93,7 +94,7 @@ struct Participant {
         return try state.expiresAt != nil || state.kind == .hash && rows.collection(of: key)?.details.isEmpty == false
     }
 
-    /// The part's commands meet the rows and the time of its prepare again, so they have the same results.
+    /// Runs the part's commands. They see the same rows and the same time as in the prepare, so they have the same results.
     private func commit<Base: Rows>(
         _ id: TransactionID, _ slots: [PreparedSlot], _ deferred: inout DeferredCommands, _ interpreter: inout Interpreter,
         on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
@@ -105,7 +106,8 @@ struct Participant {
         let effects = SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: 0, mutation: .transaction(part.effects), time: part.time,
             answerBytesMax: part.answerBytesMax, workMax: workMax, rules: part.rules)
-        // It counts as begun, so each write reports its own events. The writes may be those of several clients.
+        // Set `lastStep` so that the run counts as started, and each write reports its own events. The writes may come from several
+        // clients.
         var run = CommandRun(effects, slot: slot, CommandProgress(time: part.time, lastStep: slot), workLeft: Int(workMax))
         if let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report) { return outcome }
         deferred.add(DeferredCommand(effects, slot: slot, run.progress))

@@ -1,10 +1,10 @@
 package import DecreeRows
 
-/// Names one attempt of a transaction across shards (docs/internals/transactions.md, "Transactions across shards").
+/// Identifies one attempt of a cross-shard transaction (docs/internals/transactions.md, "Transactions across shards").
 package struct TransactionID: Hashable, Comparable, Sendable {
-    /// A coordinator counts its attempts. A shard prepares none whose number is at or below its floor.
+    /// The coordinator's count of attempts. A shard refuses to prepare a number at or below its `TransactionParts.floor`.
     package let number: UInt64
-    /// The coordinator draws it when its process starts.
+    /// A random number that the coordinator picks when its process starts.
     package let coordinator: UInt64
 
     package init(number: UInt64, coordinator: UInt64) {

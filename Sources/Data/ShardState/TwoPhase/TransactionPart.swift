@@ -1,7 +1,7 @@
 import DecreeCommands
 package import DecreeRows
 
-/// What a leader and an operator have to know of a transaction that has a part in a shard.
+/// The status of a transaction that has a part in a shard, as the leader and operators need it.
 package struct OpenTransaction: Hashable, Sendable {
     /// The numbers are part of the disk format.
     package enum State: UInt8, Hashable, Sendable {
@@ -11,7 +11,7 @@ package struct OpenTransaction: Hashable, Sendable {
         case prepared = 2
         /// The decision is overdue.
         case stalled = 3
-        /// It has no locks any more. Other participants may still ask.
+        /// It has released its locks. The record stays, since other participants may still ask about it.
         case committed = 4
     }
 
@@ -19,10 +19,10 @@ package struct OpenTransaction: Hashable, Sendable {
     package internal(set) var state: State
     /// The slot in which it was locked or prepared.
     package let slot: UInt64
-    /// Empty while it is only locked. Their slots are 0 until the commit.
+    /// Empty while the transaction is only locked. The participants' slots are 0 until the commit.
     package internal(set) var participants: [PreparedSlot] = []
     package internal(set) var locks: ReadWriteSet
-    /// How long it may stay `locked`.
+    /// How long the transaction may stay `locked`.
     package internal(set) var milliseconds: UInt32 = 0
 
     package var isUndecided: Bool { state == .prepared || state == .stalled }
@@ -31,17 +31,17 @@ package struct OpenTransaction: Hashable, Sendable {
 /// A shard's part of a transaction across shards.
 package struct TransactionPart: Hashable, Sendable {
     package internal(set) var open: OpenTransaction
-    /// What the commit carries out.
+    /// The commands that the commit runs.
     var effects = Transaction(conditions: [], commands: [])
-    /// The log's time and the limit on answers under which the results were fixed.
+    /// The log's time at the prepare. The results were fixed at this time, and under `answerBytesMax`.
     package internal(set) var time: UInt64 = 0
     var answerBytesMax: UInt32 = 0
     /// As in the `SessionCommand` of the prepare.
     var rules: EntryRules = .third
 }
 
-/// The byte form: the identity, the state u8, the slot u64, the participants as in a commit, the footprint, milliseconds u32, the effects,
-/// the time u64, and the limit on answers u32. From feature level 4 on, the level follows, u8.
+/// The byte form: the id, the state u8, the slot u64, the participants as in a commit, the read and write set, milliseconds u32, the
+/// effects, the time u64, and the answer limit u32. From feature level 4 on, the level follows, u8.
 extension TransactionPart: ByteForm {
     package var byteCount: Int { open.locks.byteCount + effects.byteCount + 32 * open.participants.count + 48 }
 

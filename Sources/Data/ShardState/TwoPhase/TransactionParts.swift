@@ -1,9 +1,9 @@
 import DecreeCommands
 import DecreeInvariants
 
-/// A shard's parts of transactions across shards, and their locks. They are replicated state beside its rows.
+/// A shard's parts of cross-shard transactions, and their locks. This is replicated state, stored alongside the rows.
 package struct TransactionParts: Sendable {
-    /// What a table's file has of them.
+    /// The state that was last written to the table's file.
     package struct Written: Sendable {
         fileprivate var states: [TransactionID: OpenTransaction.State]
         fileprivate var floor: UInt64
@@ -14,20 +14,20 @@ package struct TransactionParts: Sendable {
         }
     }
 
-    /// What a table's file lacks.
+    /// The changes that are not in the table's file yet.
     package struct Changes: Sendable {
-        /// Ascending. A part is nil if it is gone.
+        /// Sorted by id. A nil part means that it was removed.
         package let parts: [(id: TransactionID, part: TransactionPart?)]
-        /// Nil if it is as it was.
+        /// Nil if unchanged.
         package let floor: UInt64?
     }
 
     private var byID: [TransactionID: TransactionPart] = [:]
-    /// A refusal that needs no record for each transaction: none with a number up to this one is locked or prepared any more.
+    /// No new lock or prepare is accepted for a transaction number up to this one. So refusals need no record for each transaction.
     package private(set) var floor: UInt64
     private(set) var locks = LockCounts()
     private var stalled: Set<TransactionID> = []
-    /// The parts that have changed during the present entry.
+    /// The parts that changed during the current entry.
     private var touched: [TransactionID] = []
 
     package init(_ parts: [TransactionPart] = [], floor: UInt64 = 0) {
@@ -36,7 +36,7 @@ package struct TransactionParts: Sendable {
         touched = []
     }
 
-    /// Ascending by identity.
+    /// Sorted by id.
     package var all: [TransactionPart] { byID.values.sorted { $0.open.id < $1.open.id } }
 
     subscript(id: TransactionID) -> TransactionPart? {
@@ -55,7 +55,7 @@ package struct TransactionParts: Sendable {
         }
     }
 
-    /// Whether a transaction whose decision is overdue is in the way.
+    /// Whether a transaction whose decision is overdue blocks these keys.
     package func stall(_ readWriteSet: @autoclosure () -> ReadWriteSet) -> Bool {
         guard !stalled.isEmpty else { return false }
         let readWriteSet: ReadWriteSet = readWriteSet()
@@ -64,7 +64,7 @@ package struct TransactionParts: Sendable {
 
     func stall(_ range: KeyBounds) -> Bool { stalled.contains { byID[$0]?.open.locks.uses(range) ?? false } }
 
-    /// Ends the locks of a transaction that has not prepared, and returns them.
+    /// Releases and returns the locks of a transaction that has not prepared.
     mutating func unlock(_ id: TransactionID) -> ReadWriteSet? {
         guard let open = byID[id]?.open, open.state == .locked else { return nil }
         self[id] = nil
@@ -81,7 +81,7 @@ package struct TransactionParts: Sendable {
 
     mutating func takeTouched() -> [TransactionID] { exchange(&touched, with: []) }
 
-    /// A part changes only together with its state.
+    /// Returns the changes since `written`, and updates it. Comparing states is enough, since a part changes only together with its state.
     package func takeChanges(since written: inout Written) -> Changes {
         let former: Written = exchange(&written, with: Written(self))
         let ids = Set<TransactionID>(former.states.keys).union(byID.keys)

@@ -1,16 +1,16 @@
 import DecreeCommands
 import DecreeRows
 
-/// What a transaction across shards writes into the log of a participant (docs/internals/transactions.md, "Transactions across shards").
+/// A command that a cross-shard transaction writes into a participant's log (docs/internals/transactions.md, "Transactions across shards").
 package enum TwoPhaseCommand: Hashable, Sendable {
-    /// Waits for the keys, and locks them. That promises nothing: the leader may end the locks after `milliseconds`.
+    /// Waits for the keys, and locks them. This is not a promise: the leader may release the locks after `milliseconds`.
     case lock(TransactionID, ReadWriteSet, milliseconds: UInt32)
     case prepare(PrepareRequest)
-    /// "Have you prepared? If not, you never will."
+    /// Asks whether the participant has prepared. If it has not, it never will.
     case ask(TransactionID)
     /// Every participant has prepared, at these slots.
     case commit(TransactionID, [PreparedSlot])
-    /// A participant has refused for good, or none has been asked to prepare.
+    /// A participant refused for good, or none was asked to prepare.
     case abort(TransactionID)
     /// The decision is overdue. Commands that need its keys are refused instead of waiting.
     case stall(TransactionID)
@@ -62,9 +62,10 @@ package struct PrepareRequest: Hashable, Sendable {
     package let id: TransactionID
     /// The names of all participants, ascending.
     package let participants: [String]
-    /// Otherwise it is refused if a key is locked. A transaction may wait only in the last of the shards in which it has locks.
+    /// Whether the request may wait for a locked key, instead of being refused. A transaction may wait only in the last of the shards in
+    /// which it has locks.
     package let mayWait: Bool
-    /// For a part that concerns all keys: those that the coordinator expects here.
+    /// For a part that involves all keys, the ranges that the coordinator expects this shard to serve.
     package let ranges: [KeyBounds]
     package let transaction: Transaction
 
@@ -77,7 +78,7 @@ package struct PrepareRequest: Hashable, Sendable {
     }
 }
 
-/// Where a participant's log has prepared a transaction. A backup that has the commit has to reach that slot.
+/// The slot at which a participant prepared a transaction. A backup that includes the commit must include this slot too.
 package struct PreparedSlot: Hashable, Sendable {
     package let shard: String
     package let slot: UInt64
@@ -88,13 +89,14 @@ package struct PreparedSlot: Hashable, Sendable {
     }
 }
 
-/// The byte form. Each case has a kind of its own, and the identity's text as its first key, so that the ledger's views show both.
+/// The byte form. Each case has its own kind, and the transaction's id as text for its first key, so that the ledger's views show both.
 ///
-///     lock     the identity, the footprint, milliseconds u32
-///     prepare  the transaction, the identity, the list of participants, whether it may wait u8, the list of ranges
-///     commit   the identity, and a list: each participant's name and slot u64
-///     forget   a list of identities
-///     others   the identity
+/// The fields are:
+/// - `lock`: the id, the read and write set, milliseconds u32
+/// - `prepare`: the transaction, the id, the list of participants, `mayWait` u8, the list of ranges
+/// - `commit`: the id, and a list of each participant's name and slot u64
+/// - `forget`: a list of ids
+/// - all others: the id
 extension TwoPhaseCommand {
     enum Kind: UInt8 {
         case prepare = 35

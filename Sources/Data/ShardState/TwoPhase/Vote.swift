@@ -3,11 +3,11 @@ package import DecreeCommands
 /// A participant's answer to `lock`, `prepare` or `ask`.
 package enum Vote: Hashable, Sendable {
     case locked
-    /// It commits if all others have prepared too. Without outcomes, those come with the commit.
+    /// The participant commits if all others prepared too. If `outcomes` is nil, they come with the commit.
     case prepared(slot: UInt64, outcomes: [Outcome]?)
-    /// It prepares no transaction up to this number any more, nor this one. A new attempt may succeed.
+    /// The participant refuses this transaction, and any with a number up to `floor`. A new attempt may succeed.
     case outdated(floor: UInt64)
-    /// Any other refusal. It is for good, since a session applies a command only once.
+    /// Any other refusal. It is final, since a session applies a command only once.
     case refused(Outcome)
 
     package static let conflict: Vote = .refused(.failed(.conflict))
@@ -35,7 +35,7 @@ package enum Vote: Hashable, Sendable {
     }
 }
 
-/// The rule by which a coordinator decides, and a leader that recovers: a transaction commits exactly if every participant has prepared it.
+/// Tallies votes, for a coordinator or a recovering leader. A transaction commits if and only if every participant prepared it.
 package struct Votes: Hashable, Sendable {
     private let id: TransactionID
     private let participants: [String]
@@ -47,7 +47,7 @@ package struct Votes: Hashable, Sendable {
         self.participants = participants
     }
 
-    /// A missing answer is no vote, however long it has been missing.
+    /// Records a vote. A missing answer never counts as a vote, however late it is.
     package mutating func add(_ vote: Vote, of shard: String) {
         if case .prepared(let slot, _) = vote { slots[shard] = slot } else { isRefused = true }
     }
