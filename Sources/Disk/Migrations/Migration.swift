@@ -4,7 +4,7 @@ package struct Migration: Hashable, Sendable {
     /// From 1, without a gap, for each kind of file.
     package let number: Int
     package let name: String
-    /// The first that knows it: an older one that meets the file says so.
+    /// The first release that has this migration. An older release that opens the file names it in its error.
     package let release: String
     package let sql: [UInt8]
 

@@ -14,9 +14,9 @@ package struct Connection: ~Copyable {
     let database: DatabaseHandle
     private let hasChecksums: Bool
 
-    /// `busyTimeout` is how long one call waits for another connection's lock, in milliseconds. `vfs` names the SQLite virtual file system that holds
-    /// the file. Nil is the operating system's. With `checksums` every page is checked, and the VFS has to add a `FileLayer`.
-    /// `query` has URI parameters for that VFS.
+    /// Opens the file. `busyTimeout` is how long one call waits for another connection's lock, in milliseconds. `vfs` names the SQLite
+    /// virtual file system, or is nil for the default one, and `query` has URI parameters for it. With `checksums` every page is checked,
+    /// which needs a VFS that adds a `FileLayer`.
     package init(
         path: String, access: Access, busyTimeout: Int32, vfs: String? = nil, checksums: PageChecksums? = nil, query: String? = nil
     ) throws(StorageError) {
@@ -31,8 +31,8 @@ package struct Connection: ~Copyable {
             throw StorageError(error, path: path)
         }
         let database = DatabaseHandle(pointer: pointer, path: path, mayIgnoreUnparsableSchema: checksums == nil)
-        // A damaged or hostile schema must not make this process run or overwrite anything. It may call SQLite's own functions, and there are no
-        // others: before 3.42, an untrusted schema counts as malformed once a person has indexed a field of JSON.
+        // A damaged or hostile schema must not make this process run or overwrite anything. The schema is still trusted to call functions,
+        // since only SQLite's own are defined: before 3.42, an untrusted schema counts as malformed once a user has indexed a JSON field.
         for (option, value) in [
             (SQLITE_DBCONFIG_DEFENSIVE, 1), (SQLITE_DBCONFIG_TRUSTED_SCHEMA, 1), (SQLITE_DBCONFIG_ENABLE_TRIGGER, 0),
             (SQLITE_DBCONFIG_DQS_DDL, 0), (SQLITE_DBCONFIG_DQS_DML, 0), (SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0),
@@ -58,7 +58,7 @@ package struct Connection: ~Copyable {
         try database.check(database.retryingPastUnparsableSchema { sqlite3_exec(database.pointer, sql, nil, nil, nil) })
     }
 
-    /// Whether the file has a view or the like that this SQLite can't parse. The connection then works as if it were not there.
+    /// Whether the schema has an object, such as a view, that this SQLite can't parse. The connection then ignores that object.
     package var hasUnparsableSchema: Bool { database.hasUnparsableSchema }
 
     /// Lets `body` write the rows of `sqlite_schema`, and makes all connections read it again.
@@ -91,8 +91,8 @@ package struct Connection: ~Copyable {
         return try statement.step() ? statement.integer(0) : nil
     }
 
-    /// The first column of the first row; nil if there is none. The statement runs to its end, because a pragma that writes commits only then, and
-    /// reports a failure only then.
+    /// The first column of the first row; nil if there is none. The statement runs to its end, because a pragma that writes commits, or
+    /// reports a failure, only then.
     package borrowing func text(_ sql: String) throws(StorageError) -> String? {
         let statement = try prepare(sql)
         guard try statement.step() else { return nil }
@@ -105,7 +105,7 @@ package struct Connection: ~Copyable {
         try checkedRows(sql) { .some(read($0)) } ?? []
     }
 
-    /// Nil as soon as `read` refuses a row.
+    /// Returns all rows, or nil as soon as `read` returns nil for one.
     package borrowing func checkedRows<Row>(_ sql: String, _ read: (borrowing Statement) -> Row?) throws(StorageError) -> [Row]? {
         let statement = try prepare(sql)
         var rows: [Row] = []
@@ -116,12 +116,12 @@ package struct Connection: ~Copyable {
         return rows
     }
 
-    /// A file of an older release lacks the newer tables, and may be read before it is migrated.
+    /// Whether the table exists. A file of an older release lacks the newer tables, and may be read before it is migrated.
     package borrowing func hasTable(_ name: String) throws(StorageError) -> Bool {
         try integer("SELECT count(*) FROM sqlite_schema WHERE name = '\(name)'") == 1
     }
 
-    /// The bytes that a file of this database would have.
+    /// The database as the bytes of a file.
     package borrowing func serialized() throws(StorageError) -> [UInt8] {
         var byteCount: Int64 = 0
         guard let start = sqlite3_serialize(database.pointer, "main", &byteCount, 0) else {
@@ -131,8 +131,8 @@ package struct Connection: ~Copyable {
         return [UInt8](UnsafeBufferPointer(start: start, count: Int(byteCount)))
     }
 
-    /// Reads the file itself, without the write-ahead log, the cache, locks or a check. Bytes beyond its end are zeros. It uses SQLite's
-    /// descriptor, since closing another one would drop SQLite's locks.
+    /// Reads the database file directly, bypassing the write-ahead log, the cache, locks and checksums. Bytes beyond its end read as zeros.
+    /// It uses SQLite's descriptor, since closing another one would drop SQLite's locks.
     package borrowing func readFile(at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
         var file: UnsafeMutablePointer<sqlite3_file>?
         try database.check(sqlite3_file_control(database.pointer, "main", SQLITE_FCNTL_FILE_POINTER, &file))
@@ -159,8 +159,8 @@ package struct Connection: ~Copyable {
     /// From its next transaction on, only this connection can checkpoint the file. The VFS has to add a `FileLayer`.
     package borrowing func excludeOtherCheckpoints() { _ = sqlite3_file_control(database.pointer, "main", FileLayer.guardCheckpoints, nil) }
 
-    /// Has SQLite make the `-shm` again if it differs from what this process has written. Other programs may read pages through it that
-    /// this process never needs. The connection has to be the file's writer, and between transactions.
+    /// Makes SQLite rebuild the `-shm` if it differs from what this process wrote. Other programs may use it to read pages that this
+    /// process never needs. The connection must be the file's writer, and must not be in a transaction.
     package borrowing func rebuildLogIndexIfDamaged() throws(StorageError) {
         guard sqlite3_file_control(database.pointer, "main", FileLayer.invalidateDamagedIndex, nil) == SQLiteError.indexMismatch else {
             return
@@ -185,10 +185,10 @@ package struct Connection: ~Copyable {
     /// Frees the cached pages that nothing uses at the moment.
     package borrowing func releaseCache() { sqlite3_db_release_memory(database.pointer) }
 
-    /// Pages beyond the limit are freed at once.
+    /// Limits the page cache. Pages beyond the limit are freed immediately.
     package borrowing func limitCache(byteCount: Int) throws(StorageError) { try execute("PRAGMA cache_size = -\(byteCount >> 10)") }
 
-    /// The last connection empties the `-wal` when it closes. After this call it leaves that file and the `-shm` in place.
+    /// Keeps the `-wal` and the `-shm` in place when the last connection closes. That connection still empties the `-wal`.
     package borrowing func keepWALFiles() throws(StorageError) {
         var isOn: Int32 = 1
         try database.check(sqlite3_file_control(database.pointer, "main", SQLITE_FCNTL_PERSIST_WAL, &isOn))
@@ -201,7 +201,7 @@ package struct Connection: ~Copyable {
 
     /// Frames in the write-ahead log after this connection's last commit.
     package var framesInLog: Int { database.framesInLog }
-    /// Commits by this connection that wrote something.
+    /// The number of this connection's commits that wrote something.
     package var commitCount: Int { database.commitCount }
 
     /// Copies pages from the write-ahead log into the database file and syncs both.

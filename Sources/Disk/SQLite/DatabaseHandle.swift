@@ -1,17 +1,18 @@
 import DecreeCSQLite
 
-/// Owns SQLite's connection. A transaction holds the handle too, so that neither outlives the other.
+/// Owns the `sqlite3` handle. A transaction holds a reference too, so that it can't outlive the connection.
 final class DatabaseHandle {
     let pointer: OpaquePointer
     let path: String
     /// Frames in the write-ahead log after the last commit, as SQLite has reported them.
     private(set) var framesInLog = 0
-    /// Commits that wrote something.
+    /// The number of commits that wrote something.
     private(set) var commitCount = 0
     var hasUnparsableSchema = false
-    /// False for a table in use. SQLite then ignores any error while it reads the schema, also that of a read which must not wait.
+    /// Whether to skip schema objects that SQLite can't parse. False for a table in use, because SQLite would then ignore every error while
+    /// it reads the schema, including that of a nonblocking read.
     private let mayIgnoreUnparsableSchema: Bool
-    // Both are prepared only once, since a ledger begins and commits at every turn.
+    // Both are prepared only once, since a ledger begins and commits in every iteration.
     private var beginStatement: OpaquePointer?
     private var commitStatement: OpaquePointer?
 
@@ -29,7 +30,8 @@ final class DatabaseHandle {
         sqlite3_close_v2(pointer)
     }
 
-    /// Installs a hook that only counts. SQLite has one hook, so this replaces its automatic checkpoints, and the owner decides when to make one.
+    /// Installs a WAL hook that only counts. SQLite has a single such hook, so this disables automatic checkpoints, and the owner decides
+    /// when to checkpoint.
     func watchCommits() {
         sqlite3_wal_hook(
             pointer,
@@ -64,8 +66,8 @@ final class DatabaseHandle {
         return statement
     }
 
-    /// One view in a newer SQLite's syntax makes each statement on its file fail. In defensive mode, the option below has no other effect
-    /// than that SQLite skips such an object.
+    /// Runs `call`, and retries once with unparsable schema objects skipped. Otherwise one view in a newer SQLite's syntax would make every
+    /// statement on the file fail. In defensive mode, `WRITABLE_SCHEMA` has no other effect than that.
     func retryingPastUnparsableSchema(_ call: () -> Int32) -> Int32 {
         let code: Int32 = call()
         guard code & 0xFF == SQLITE_CORRUPT, mayIgnoreUnparsableSchema, !hasUnparsableSchema,

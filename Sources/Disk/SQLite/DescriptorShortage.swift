@@ -1,16 +1,16 @@
 import Glibc
 
-/// A lack of file descriptors, with the limit that causes it. It says nothing against the disk.
+/// A shortage of file descriptors, and the limit that causes it. It does not indicate a disk fault.
 package struct DescriptorShortage: Hashable, CustomStringConvertible {
     private let isSystemWide: Bool
 
-    /// Nil unless the system's error is such a lack.
+    /// Returns nil unless the error is `EMFILE` or `ENFILE`.
     package init?(errorNumber: Int32) {
         guard errorNumber == EMFILE || errorNumber == ENFILE else { return nil }
         isSystemWide = errorNumber == ENFILE
     }
 
-    /// Nil if the process can open `count` more files now.
+    /// Probes for a shortage. Returns nil if the process can open `count` more files now.
     package init?(needing count: Int) {
         var opened: [Int32] = []
         defer { for descriptor in opened { close(descriptor) } }

@@ -1,23 +1,23 @@
 package import DecreeCSQLite
 import Glibc
 
-/// Stands between SQLite and an open database or write-ahead log of any VFS. It puts a log's frames together
-/// (`FrameAssembler`), gathers them (`FrameBuffer`), and checks its index (`IndexChecker`). It may check pages (`PageChecker`), keep out
-/// others' checkpoints (`CheckpointGuard`), and pace writes.
+/// A shim between SQLite and an open database or write-ahead log of any VFS. It assembles a log's frames (`FrameAssembler`), buffers them
+/// (`FrameBuffer`), and checks the log's index (`IndexChecker`). Optionally it checks pages (`PageChecker`), blocks other connections'
+/// checkpoints (`CheckpointGuard`), and paces writes.
 ///
-/// A paced file is synced after each 256 KiB, and the writer rests. Without this, a checkpoint of thousands of pages would leave them all to
-/// the one sync at its end. Every other sync, the ledgers' too, would have to wait for as long as the disk takes for that.
-/// To discard freed blocks takes a disk about as long, so a paced file is also truncated in pieces.
+/// A paced file is synced after every 256 KiB, and the writer then sleeps. Otherwise a checkpoint would leave thousands of pages to one
+/// final sync, and all other syncs, including the ledgers', would wait for it. Discarding freed blocks takes a disk about as long, so a
+/// paced file is also truncated in chunks.
 package final class FileLayer {
     private typealias File = UnsafeMutablePointer<sqlite3_file>
 
-    /// SQLite takes its address for that of the file's methods.
+    /// The file's `pMethods` points to this struct, so `methods` must come first.
     private struct Table {
         var methods: sqlite3_io_methods
         let layer: FileLayer
     }
 
-    /// The pieces of a paced file. A simulation has small files, and no real time to rest in.
+    /// The chunk sizes of a paced file, and whether the writer sleeps. A simulation has small files, and no real time to sleep in.
     package struct Pacing: Sendable {
         fileprivate let syncedBytes: Int
         fileprivate let truncatedBytes: Int64
@@ -30,14 +30,14 @@ package final class FileLayer {
         }
     }
 
-    /// Decides whether a read of so many bytes may happen.
+    /// Decides whether a read of a given size is allowed.
     final class ReadGate {
         fileprivate let admits: (Int) -> Bool
 
         init(_ admits: @escaping (Int) -> Bool) { self.admits = admits }
     }
 
-    /// A file that loses more than this many pieces gets longer ones, so that the writer's next batch is not late.
+    /// The maximum number of steps in one truncation. Beyond that the chunks grow, so that the writer's next batch is not delayed.
     private static let truncationsMax: Int64 = 64
     /// The file control whose argument is a `PageChecksums`. SQLite leaves the numbers above 100 to programs.
     static let useChecksums: Int32 = 0x4463_7253
@@ -53,9 +53,9 @@ package final class FileLayer {
     private let isLog: Bool
     private var assembler = FrameAssembler()
     private var frames = FrameBuffer()
-    /// Of a database: SQLite has ended a transaction without writing all of its commit.
+    /// For a database file: whether SQLite ended a transaction without writing its whole commit.
     private var hasLostCommit: Bool = false
-    /// Of a database.
+    /// For a database file: the layer of its write-ahead log.
     private var log: FileLayer?
     /// A database shares both checkers with its log.
     private var checker: PageChecker?
@@ -67,7 +67,8 @@ package final class FileLayer {
     private let pacing: Pacing?
     private var pace: WritePace?
     private var unsyncedBytes: Int = 0
-    /// SQLite ignores the errors of a truncation to `journal_size_limit`. A sync that succeeds after a failed one would prove nothing.
+    /// A failed truncation's error, which every later sync returns. SQLite ignores errors when it truncates to `journal_size_limit`, and a
+    /// sync that succeeds after a failed one would prove nothing.
     private var truncationFailure: Int32?
 
     private init(_ file: File, _ base: UnsafePointer<sqlite3_io_methods>, isLog: Bool, isWritable: Bool, pacing: Pacing?) {
@@ -79,7 +80,7 @@ package final class FileLayer {
         pace = pacing?.rests == true ? WritePace(at: .now) : nil
     }
 
-    /// A VFS calls this for each file that it has opened, with the arguments that SQLite has given it.
+    /// Adds the layer to a file. A VFS calls this for each file that it opens, with the arguments that it got from SQLite.
     package static func add(to file: UnsafeMutablePointer<sqlite3_file>, path: UnsafePointer<CChar>?, flags: Int32, pacing: Pacing?) {
         guard flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL) != 0, let base = file.pointee.pMethods else { return }
         let isLog: Bool = flags & SQLITE_OPEN_WAL != 0
@@ -99,7 +100,7 @@ package final class FileLayer {
 
     static func isWritable(_ database: UnsafeMutablePointer<sqlite3_file>?) -> Bool { of(database).isWritable }
 
-    /// Reads the file as it is, while it is open. It does not refer to this layer, which keeps the checker that gets it.
+    /// A closure for unchecked reads, valid while the file is open. It does not capture `self`, which retains the checker that holds it.
     private var reader: IndexChecker.Read { { [file, base] in base.pointee.xRead(file, $0.baseAddress, Int32($0.count), Int64($1)) } }
 
     /// Reads from a database's file as it is, without a check.
@@ -172,7 +173,7 @@ package final class FileLayer {
 
     private func readFile(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
         let code = checker?.readFile(into: bytes, at: offset, readThrough) ?? readThrough(into: bytes, at: offset)
-        // A wrong index may be the cause of a mismatch, and has to be made again before the table is checked.
+        // A wrong index may be the cause of a mismatch, and must be rebuilt before the table is checked.
         guard code == SQLITE_OK || code == SQLiteError.shortRead || code == SQLiteError.pageMismatch,
             let verdict = indexChecker?.didReadFile(UnsafeRawBufferPointer(bytes), at: offset), verdict != SQLITE_OK
         else { return code }
@@ -191,13 +192,13 @@ package final class FileLayer {
         return code
     }
 
-    /// Leaves at most one piece above `size`.
+    /// Truncates in steps, until at most one chunk is left above `size`.
     private func truncateChunks(of chunkBytes: Int64, above size: Int64) -> Int32 {
         var end: Int64 = 0
         var code = base.pointee.xFileSize(file, &end)
         guard code == SQLITE_OK, end - size > chunkBytes else { return code }
         if isLog, size == 0 { code = invalidateLog() }
-        // A copy-on-write file system may have no room for the header. One truncation needs none.
+        // A copy-on-write file system may have no free space to rewrite the header. A single truncation needs none.
         if code == SQLITE_FULL { return SQLITE_OK }
         let step = max(chunkBytes, (end - size) / Self.truncationsMax)
         while code == SQLITE_OK, end - size > step {
@@ -209,7 +210,8 @@ package final class FileLayer {
         return code
     }
 
-    /// After a crash, SQLite would lay the first commits of a half truncated log over the newer database. A log without a header counts as empty.
+    /// Zeroes the log's header, so that the log counts as empty. Otherwise, after a crash, SQLite would replay the first commits of a
+    /// half-truncated log over the newer database.
     private func invalidateLog() -> Int32 {
         let code = [UInt8](repeating: 0, count: LogLayout.headerBytes).withUnsafeBytes { writeThrough($0, at: 0) }
         return code == SQLITE_OK ? sync(SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY) : code
@@ -274,7 +276,7 @@ package final class FileLayer {
         return code
     }
 
-    /// Frames that are left have been rolled back. Written later, they would land among those of another writer.
+    /// Drops the buffered frames, which were rolled back. If they were written later, they would land among another writer's frames.
     private func dropUnwrittenFrames() {
         guard let log else { return }
         if log.assembler.hasIncompleteCommit { hasLostCommit = true }
@@ -288,7 +290,7 @@ package final class FileLayer {
 
     private func lockThrough(_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32 { base.pointee.xShmLock(file, first, count, flags) }
 
-    /// Rebuilding needs the write lock. So this leaves the index alone while another program has that lock, or no read could begin.
+    /// Invalidates a damaged index, unless another program holds the write lock. Rebuilding needs that lock, so no read could begin.
     private func invalidateIndexIfDamaged() -> Int32 {
         guard let indexChecker, !indexChecker.isWholeIndexRight,
             lockThrough(LogIndex.writeLock, 1, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) == SQLITE_OK
@@ -299,14 +301,15 @@ package final class FileLayer {
     }
 
     private func unmap(deletes: Int32) -> Int32 {
-        // A shell that stays would checkpoint through a damaged index, once the guard is gone.
+        // Once the guard is gone, a shell that is still open would checkpoint through a damaged index.
         if checkpointGuard != nil { _ = invalidateIndexIfDamaged() }
         indexChecker?.willUnmap()
         checkpointGuard?.releaseAll(lockThrough)
         return base.pointee.xShmUnmap(file, deletes)
     }
 
-    /// A region that this process may only read comes with another code. Nothing could invalidate it, so it is not checked.
+    /// Maps a region of the index. A read-only region returns a code other than `SQLITE_OK`. It is not checked, since this process could
+    /// not invalidate it.
     private func map(region: Int32, byteCount: Int32, extends: Int32, _ address: UnsafeMutablePointer<UnsafeMutableRawPointer?>?) -> Int32 {
         let code = base.pointee.xShmMap(file, region, byteCount, extends, address)
         if code == SQLITE_OK, let start = address?.pointee { indexChecker?.recordMapping(ofRegion: Int(region), at: start) }
@@ -320,7 +323,7 @@ package final class FileLayer {
         return syncAndRest(since: .now)
     }
 
-    /// The rest grows with the time since `began`.
+    /// Syncs, and then sleeps in proportion to the time since `began`.
     private func syncAndRest(since began: ContinuousClock.Instant) -> Int32 {
         let code = sync(SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY)
         let now = ContinuousClock.now

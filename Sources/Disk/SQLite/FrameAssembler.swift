@@ -1,11 +1,11 @@
 import DecreeCSQLite
 
-/// Puts SQLite's writes to a write-ahead log together into whole frames, and passes those on in the log's order.
+/// Assembles SQLite's writes to a write-ahead log into whole frames, and forwards them in log order.
 ///
-/// The order and the sizes of these writes depend on the library. SQLite 3.54 writes a frame's header before its page, 3.55 writes it
-/// afterwards, and padding splits a write at any byte. So only the offsets say what the bytes are. Results are SQLite's codes.
+/// The order and sizes of these writes depend on the version: SQLite 3.54 writes a frame's header before its page, 3.55 writes it
+/// afterwards, and padding can split a write at any byte. So only the offsets identify the bytes. Methods return SQLite result codes.
 struct FrameAssembler {
-    /// What a run of bytes is to the log.
+    /// What a run of bytes means in the log.
     enum Content {
         case logHeader
         /// A frame's header and its page.
@@ -19,15 +19,15 @@ struct FrameAssembler {
     /// `isDue` says that the bytes belong to a commit, so they and all earlier ones have to reach the file now.
     typealias Receiver = (Content, UnsafeRawBufferPointer, _ offset: Int, _ isDue: Bool) -> Int32
 
-    /// The frames that are not passed on yet. With today's libraries there is at most one.
+    /// The frames that are not forwarded yet. With current SQLite versions there is at most one.
     private var parts: [PartialFrame] = []
     private var spare: PartialFrame?
-    /// The frame behind the last one that was passed on. Nil if that is unknown.
+    /// The index after the last forwarded frame, or nil if that is unknown.
     private var end: Int?
-    /// Whether that last frame commits. SQLite may then only correct checksums, or add frames.
+    /// Whether the last forwarded frame is a commit frame. SQLite may then only correct checksums, or append frames.
     private var hasCommitted: Bool = false
 
-    /// Whether a frame that commits was never passed on. SQLite would believe in a commit that the file lacks.
+    /// Whether a commit frame was never forwarded. SQLite would then assume a commit that the file lacks.
     var hasIncompleteCommit: Bool { parts.contains(where: \.commits) }
 
     /// Drops what is left of a transaction that was rolled back. The next one appends to a log with `frameCount` frames.
@@ -52,7 +52,7 @@ struct FrameAssembler {
         return SQLITE_OK
     }
 
-    /// Passes on all bytes so far, since SQLite is about to read, measure, truncate or sync the log.
+    /// Forwards all pending bytes. Call it before SQLite reads, measures, truncates or syncs the log.
     mutating func flush(to receive: Receiver) -> Int32 {
         var code = passOnChanges(except: nil, to: receive)
         for part in parts {
@@ -69,7 +69,7 @@ struct FrameAssembler {
         }
         if hasCommitted, part.index < end ?? 0 { return passOnCorrection(part, to: receive) }
         while let next = parts.first(where: { $0.isWhole && $0.index <= end ?? $0.index }) {
-            // After an error SQLite takes this frame for unwritten.
+            // Remove it even if the write fails, since SQLite then treats the frame as unwritten.
             remove(next)
             let code = next.pass(next.whole, as: .frame(next.index), isDue: next.commits, to: receive)
             guard code == SQLITE_OK else { return code }
@@ -79,15 +79,15 @@ struct FrameAssembler {
         return SQLITE_OK
     }
 
-    /// No call may follow before SQLite shows the commit to readers, so a corrected checksum can't wait.
+    /// Forwards a corrected checksum immediately, since SQLite may make no further call before it shows the commit to readers.
     private mutating func passOnCorrection(_ part: PartialFrame, to receive: Receiver) -> Int32 {
         guard part.ranges.allSatisfy({ $0.upperBound <= LogLayout.frameHeaderBytes }) else { return SQLiteError.unforeseenCall }
         remove(part)
         return part.pass(part.ranges[0], as: .fragment, isDue: true, to: receive)
     }
 
-    /// A page for a frame that was passed on may still get a new header, as after a rollback to a savepoint. Once SQLite has turned to
-    /// something else, it is known to overwrite only the page.
+    /// Forwards rewritten pages of earlier frames. Such a frame may still get a new header, as after a rollback to a savepoint. Only when
+    /// SQLite moves on to another frame is it certain that just the page changed.
     private mutating func passOnChanges(except current: Int?, to receive: Receiver) -> Int32 {
         while let part = parts.first(where: { $0.index != current && $0.index < end ?? 0 && $0.hasOnlyPage }) {
             let code = part.pass(PartialFrame.page, as: .page(ofFrame: part.index), isDue: false, to: receive)
@@ -111,7 +111,7 @@ struct FrameAssembler {
     }
 }
 
-/// The bytes that SQLite has written of one frame, or of the log's header.
+/// The bytes that SQLite has written so far of one frame, or of the log's header.
 private final class PartialFrame {
     /// The index that stands for the log's header.
     static let logHeader: Int = -1
@@ -137,7 +137,7 @@ private final class PartialFrame {
         ranges.removeAll(keepingCapacity: true)
     }
 
-    /// Takes as much of `chunk` as belongs here, and returns that count.
+    /// Copies as much of `chunk` as fits into this frame, and returns the number of bytes copied.
     func add(_ chunk: UnsafeRawBufferPointer, at start: Int) -> Int {
         let range = start..<min(start + chunk.count, whole.upperBound)
         UnsafeMutableRawBufferPointer(rebasing: bytes[range]).copyMemory(from: UnsafeRawBufferPointer(rebasing: chunk[..<range.count]))

@@ -1,13 +1,13 @@
 import DecreeCSQLite
 
-/// Gathers the frames of a transaction for one write to the write-ahead log, since the calls cost the kernel more than the bytes do.
+/// Buffers a transaction's frames for one write to the write-ahead log, since the system calls cost more than the bytes do.
 ///
-/// Only frames that commit nothing stay here, and no other connection reads those. The frame that commits takes them all to the file, before
-/// SQLite syncs or shows it. The owner has to `flush` before it syncs, measures or truncates the file.
+/// Only uncommitted frames stay buffered, and no other connection reads those. The commit frame flushes them all, before SQLite syncs the
+/// commit or shows it to readers. The owner must `flush` before it syncs, measures or truncates the file.
 struct FrameBuffer {
     typealias Write = (UnsafeRawBufferPointer, _ offset: Int64) -> Int32
 
-    /// SQLite's own VFS writes less than 128 KiB at once.
+    /// SQLite's own VFS writes less than 128 KiB per call.
     private static let gatheredBytesMax: Int = 60 << 10
 
     private var bytes: [UInt8] = []
@@ -24,7 +24,7 @@ struct FrameBuffer {
         bytes.append(contentsOf: chunk)
         guard isDue || bytes.count >= Self.gatheredBytesMax else { return SQLITE_OK }
         let code: Int32 = flush(write)
-        // A commit that has failed must not reach the file later.
+        // A failed commit must not reach the file later.
         if code != SQLITE_OK { bytes.removeLast(chunk.count) }
         return code
     }
@@ -33,7 +33,7 @@ struct FrameBuffer {
         offset < end && offset + Int64(count) > start ? flush(write) : SQLITE_OK
     }
 
-    /// After an error the frames stay, since SQLite may go on with the transaction.
+    /// Writes the buffered frames. After an error they stay buffered, since SQLite may continue the transaction.
     mutating func flush(_ write: Write) -> Int32 {
         guard !bytes.isEmpty else { return SQLITE_OK }
         let code: Int32 = bytes.withUnsafeBytes { write($0, start) }

@@ -3,12 +3,13 @@ import Dispatch
 import Glibc
 import Synchronization
 
-/// The allocator keeps free pages that lie between used ones. After a large batch, or once tables have been closed, that is much.
+/// Returns free heap memory to the system. The allocator keeps free pages that lie between used ones, which adds up after a large batch, or
+/// after tables are closed.
 package enum FreeMemory {
     private static let isPlanned = Atomic(false)
 
-    /// It goes through the whole heap, so one call serves all that is freed at about the same time. Other threads can't allocate
-    /// meanwhile, for 10 ms and more. So it waits for a lull.
+    /// Schedules one `malloc_trim`, which walks the whole heap, and so covers everything that is freed at about the same time. It blocks
+    /// other threads' allocations for 10 ms or more, so it waits until the process is nearly idle.
     package static func giveBackSoon() {
         guard !isPlanned.exchange(true, ordering: .relaxed) else { return }
         DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(9)) { giveBack(after: Lull(cpuTime: cpuTime)) }
@@ -29,7 +30,7 @@ package enum FreeMemory {
     }
 }
 
-/// A wait for a second in which the process uses little CPU time. Under a lasting load it ends after ten minutes.
+/// Waits for a second in which the process uses little CPU time. Under sustained load it gives up after ten minutes.
 package struct Lull: Sendable {
     private static let busyTime = Duration.milliseconds(100)
 
@@ -41,7 +42,7 @@ package struct Lull: Sendable {
         self.secondsLeft = secondsLeft
     }
 
-    /// Returns the rest of the wait, or nil if it is over. `now` is all CPU time of the process so far.
+    /// Returns the remaining wait, or nil if it is over. `now` is the process's total CPU time.
     package func waiting(afterSecondWith now: Duration) -> Lull? {
         now - cpuTime < Self.busyTime || secondsLeft <= 1 ? nil : Lull(cpuTime: now, secondsLeft: secondsLeft - 1)
     }

@@ -1,7 +1,8 @@
 import DecreeCSQLite
 import Glibc
 
-/// SQLite's own VFS with a `FileLayer` over its files. Connections open them by these names, which are nil if this SQLite lacks that VFS.
+/// SQLite's `unix` VFS with a `FileLayer` over its files. The properties are the VFS names for connections, or nil if this SQLite lacks
+/// that VFS.
 package enum LayeredVFS {
     package static let plain: String? = register("decree") { LayeredVFS.open($1, $2, $3, $4, pacing: nil) }
     package static let paced: String? = register("decree-paced") { LayeredVFS.open($1, $2, $3, $4, pacing: FileLayer.Pacing()) }
@@ -12,7 +13,7 @@ package enum LayeredVFS {
             UnsafeMutablePointer<Int32>?
         ) -> Int32
 
-    /// It stays for as long as the process does.
+    /// The underlying VFS, which lives as long as the process.
     private static var base: UnsafeMutablePointer<sqlite3_vfs>? { sqlite3_vfs_find("unix") }
 
     private static func register(_ name: String, open: Open) -> String? {
@@ -42,8 +43,8 @@ package enum LayeredVFS {
         return code
     }
 
-    /// SQLite would let every user read a new database, and its `-wal` and `-shm` get the same mode. An existing file is not opened,
-    /// since closing it would drop SQLite's locks. After a failure, SQLite's own attempt reports the cause.
+    /// Creates the file with mode 0640. SQLite would make it readable by everyone, and the `-wal` and `-shm` inherit its mode. An existing
+    /// file is not opened, since closing it would drop SQLite's locks. If this fails, SQLite's own attempt reports the cause.
     private static func createIfMissing(_ path: UnsafePointer<CChar>) {
         let descriptor = Glibc.open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o640)
         if descriptor >= 0 { close(descriptor) }

@@ -8,9 +8,9 @@ import Synchronization
 /// It hooks SQLite's own `pread`, since closing a second descriptor would drop SQLite's locks. Other threads read as usual.
 package final class NonblockingReads {
     package enum Refusal: Hashable, Sendable {
-        /// The page at this offset is on its way from the disk.
+        /// The page at this offset is being fetched from the disk.
         case pending(offset: Int64)
-        /// Only a read that waits will succeed, or report the error.
+        /// Only a blocking read will succeed, or report the error.
         case needsWait
     }
 
@@ -19,14 +19,14 @@ package final class NonblockingReads {
     /// The first refusal since `begin`.
     private var refusal: Refusal?
     private var pagesLeft = 0
-    /// Whether a missing page brings its neighbours along.
+    /// Whether a missing page also prefetches its neighbours.
     package var readsAround = true
     private var lastWindow: Int?
 
-    /// A read of this size takes a disk hardly longer than one page.
+    /// The prefetch size. A disk reads this much in hardly more time than one page.
     private static let windowBytes = 64 << 10
-    /// How many more bytes this process may read around. Once they would have filled memory, the files evidently don't fit, and
-    /// neighbours only push other pages out.
+    /// How many more bytes this process may prefetch. Once prefetches would have filled memory, the files evidently don't fit, and
+    /// prefetching would only evict other pages.
     private static let readAroundBudget = Atomic(0)
 
     private static let key: pthread_key_t = {
@@ -35,7 +35,7 @@ package final class NonblockingReads {
         return key
     }()
 
-    /// SQLite's name for the call, and the function that it had. Nil if this SQLite reads in another way.
+    /// SQLite's name for the system call, and the original function. Nil if this SQLite reads in another way.
     private static let original: (name: String, read: Read)? = {
         guard let unix = sqlite3_vfs_find("unix"), unix.pointee.iVersion >= 3, let find = unix.pointee.xGetSystemCall else { return nil }
         return ["pread", "pread64"].lazy.compactMap { name in find(unix, name).map { (name, unsafeBitCast($0, to: Read.self)) } }.first
@@ -48,14 +48,14 @@ package final class NonblockingReads {
         return unix.pointee.xSetSystemCall(unix, original.name, unsafeBitCast(hook, to: sqlite3_syscall_ptr.self)) == SQLITE_OK
     }()
 
-    /// Nil while this thread may wait.
+    /// This thread's active instance, or nil while the thread may block.
     package static var current: NonblockingReads? { pthread_getspecific(key).map { Unmanaged.fromOpaque($0).takeUnretainedValue() } }
 
     package static func allowReadAround(byteCount: Int) { readAroundBudget.store(byteCount, ordering: .relaxed) }
 
     package init() {}
 
-    /// Lets this thread read at most so many pages until `end`.
+    /// Makes this thread's reads nonblocking until `end`, and allows at most `pageCount` of them.
     package func begin(pageCount: Int) {
         pagesLeft = pageCount
         pthread_setspecific(Self.key, Unmanaged.passUnretained(self).toOpaque())
@@ -68,7 +68,7 @@ package final class NonblockingReads {
 
     package func refuse(_ reason: Refusal) { refusal = refusal ?? reason }
 
-    /// Runs a rare read that has to succeed, even if this thread is not meant to wait.
+    /// Runs a rare read that must succeed, and lets it block even if this thread's reads are nonblocking.
     static func waiting<Result>(_ read: () -> Result) -> Result {
         let own = pthread_getspecific(key)
         pthread_setspecific(key, nil)
@@ -76,7 +76,7 @@ package final class NonblockingReads {
         return read()
     }
 
-    /// Runs a read of a VFS, and returns SQLite's code. An I/O error would end the reader's transaction.
+    /// Runs a VFS read, and reports any failure as `SQLITE_BUSY`, since an I/O error would end the reader's transaction.
     func perform(_ read: () -> Int32) -> Int32 {
         pagesLeft -= 1
         if pagesLeft >= 0, read() == SQLITE_OK { return SQLITE_OK }
@@ -86,9 +86,10 @@ package final class NonblockingReads {
 
     private static func read(_ descriptor: Int32, into bytes: UnsafeMutableRawPointer?, count: Int, at offset: Int) -> Int {
         guard let current else { return original?.read(descriptor, bytes, count, offset) ?? -1 }
-        // After a short read SQLite asks for the rest. tmpfs refuses the flag with another error.
+        // After a short read, SQLite asks for the rest. tmpfs rejects the no-wait flag, with an error other than `EAGAIN`.
         let result: Int = decree_read_without_waiting(descriptor, bytes, count, offset)
-        // Linux 5.9 and 5.10 may return 0 although the file has the bytes. SQLite would take that for the file's end, and fill in zeros.
+        // Linux 5.9 and 5.10 may return 0 although the file has the bytes. SQLite would treat that as the end of the file, and fill in
+        // zeros.
         if result == 0 {
             errno = EAGAIN
             return -1

@@ -7,14 +7,14 @@ package final class PrivateDatabase {
     /// Returns the page with this number, counted from 1.
     package typealias Source = (Int) throws(StorageError) -> [UInt8]
 
-    /// SQLite takes its address for that of the file's methods.
+    /// The file's `pMethods` points to this struct, so `methods` must come first.
     private struct Table {
         var methods: sqlite3_io_methods
         let database: PrivateDatabase
     }
 
     private static let pageBytes: Int = LogLayout.pageBytes
-    /// The header's write and read version. With 2, SQLite would look for a `-wal`, whose commits the source has already.
+    /// The offsets of the header's write and read versions. If they are 2, SQLite looks for a `-wal`, whose commits the source already has.
     private static let formatVersionOffsets: [Int] = [18, 19]
     private static let uriParameter: String = "decree_pages"
 
@@ -29,7 +29,7 @@ package final class PrivateDatabase {
         self.source = source
     }
 
-    /// Runs `body` on such a database. `path` only names it in errors. An error of `source` takes the place of any result.
+    /// Runs `body` on such a database. `path` only names it in errors. If `source` throws, that error overrides any result.
     package static func withConnection<Value>(
         path: String, pageCount: Int, source: @escaping Source, _ body: (borrowing Connection) throws(StorageError) -> Value
     ) throws(StorageError) -> Value {

@@ -1,7 +1,7 @@
 import DecreeCSQLite
 import Glibc
 
-/// An error that SQLite has returned. Callers get it as a `StorageError`.
+/// An error that SQLite returned. Callers get it as a `StorageError`.
 struct SQLiteError: CustomStringConvertible {
     /// `SQLITE_IOERR_WRITE`, a macro that Swift does not import.
     private static let write = SQLITE_IOERR | 3 << 8
@@ -14,10 +14,11 @@ struct SQLiteError: CustomStringConvertible {
     static let shortRead = SQLITE_IOERR | 2 << 8
     /// `SQLITE_IOERR_DATA`, which SQLite leaves to layers that check pages.
     static let pageMismatch = SQLITE_IOERR | 32 << 8
-    /// `SQLITE_IOERR_VNODE`, which SQLite leaves to extensions. The `-shm` was wrong, which says nothing against the other files.
+    /// `SQLITE_IOERR_VNODE`, which SQLite leaves to extensions. The `-shm` was wrong, which does not imply that the other files are
+    /// damaged.
     static let indexMismatch = SQLITE_IOERR | 27 << 8
-    /// `SQLITE_IOERR_CONVPATH`, which SQLite uses only on Windows. The library has made a call that `FileLayer` can't follow, which says
-    /// nothing against the files.
+    /// `SQLITE_IOERR_CONVPATH`, which SQLite uses only on Windows. SQLite made a call that `FileLayer` does not support, which does not
+    /// imply that the files are damaged.
     static let unforeseenCall = SQLITE_IOERR | 26 << 8
     /// `SQLITE_IOERR_CORRUPTFS`: the disk can't read a sector. A statement reports that as `SQLITE_CORRUPT`, and other calls do not.
     private static let badSector = SQLITE_IOERR | 33 << 8
@@ -48,8 +49,8 @@ struct SQLiteError: CustomStringConvertible {
         self.init(code: code, systemError: systemError, message: detail ?? String(cString: sqlite3_errstr(code)))
     }
 
-    /// SQLite reports a lack of room only if a write finds the disk full. At a quota, or if it can't create or extend a file, it reports another
-    /// error. Here these become `SQLITE_FULL` as well.
+    /// Maps every out-of-space error to `SQLITE_FULL`. SQLite itself reports that only if a write finds the disk full, and not at a quota,
+    /// or if it can't create or extend a file.
     init(code: Int32, systemError: Int32, message: String) {
         let isOutOfSpace = systemError == ENOSPC || systemError == EDQUOT
         let allocatesSpace = code == Self.write || code == Self.sharedMemorySize || code & 0xFF == SQLITE_CANTOPEN
@@ -57,10 +58,10 @@ struct SQLiteError: CustomStringConvertible {
         if code & 0xFF == SQLITE_CANTOPEN { descriptorShortage = DescriptorShortage(errorNumber: systemError) }
     }
 
-    /// A person's own view or index fails like this if it needs a newer SQLite, or a function that only the shell has.
+    /// Whether a view or index that a user added may be the cause: one that needs a newer SQLite, or a function that only the shell has.
     var mayBeOfAddition: Bool { ["malformed database schema", "unknown function", "no such collation"].contains(where: message.hasPrefix) }
 
-    /// SQLite retries a file that it can't create for reading only, and so loses the cause.
+    /// Whether SQLite may have failed to create a file. It then retries read-only, and so loses the original cause.
     var mayBeFailedCreation: Bool { code & 0xFF == SQLITE_CANTOPEN || code & 0xFF == SQLITE_READONLY }
 
     var kind: StorageError.Kind {
@@ -77,8 +78,9 @@ struct SQLiteError: CustomStringConvertible {
         }
     }
 
-    /// `SQLITE_ERROR` also stands for a library that lacks a feature, for a limit, and for a user's own view in the way of a migration.
-    /// Only the message tells these from damage. An unknown message is no damage, since a damaged table is deleted.
+    /// Whether a `SQLITE_ERROR` means that the schema was changed. That code also covers missing library features, limits, and a user's
+    /// view that blocks a migration, so only the message can tell. An unknown message does not count as damage, since a damaged table is
+    /// deleted.
     private var isOfChangedSchema: Bool {
         let starts: [String] = [
             "no such table", "no such column", "no such index", "no such view", "no such collation", "ambiguous column", "unknown function",

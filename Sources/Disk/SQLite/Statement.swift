@@ -36,7 +36,7 @@ package struct Statement: ~Copyable {
         try check(sqlite3_bind_text(pointer, index, text, -1, Self.transient))
     }
 
-    /// Unless SQLite copies the bytes, they must stay where they are until the statement has been reset.
+    /// Binds a blob. Unless `isCopied`, the bytes must stay valid until the statement is reset.
     package borrowing func bind(_ bytes: UnsafeRawBufferPointer, at index: Int32, isCopied: Bool = false) throws(StorageError) {
         // SQLite would bind a null pointer as NULL, which is not the empty blob.
         guard let start = bytes.baseAddress, bytes.count > 0 else {
@@ -80,13 +80,13 @@ package struct Statement: ~Copyable {
         try run()
     }
 
-    /// Like `run`. Returns the number of rows that the statement has changed.
+    /// Like `run`. Returns the number of changed rows.
     package borrowing func runCounting() throws(StorageError) -> Int {
         try run()
         return Int(sqlite3_changes64(sqlite3_db_handle(pointer)))
     }
 
-    /// Like `run`. Returns the rowid of the row that the statement has inserted.
+    /// Like `run`. Returns the rowid of the inserted row.
     package borrowing func runInserting() throws(StorageError) -> Int64 {
         try run()
         return sqlite3_last_insert_rowid(sqlite3_db_handle(pointer))
@@ -116,7 +116,7 @@ package struct Statement: ~Copyable {
         UInt64(bitPattern: integer(column))
     }
 
-    /// A number that counts something. Nil if it is larger than any real count, so that adding to the result is safe.
+    /// Reads a count. Returns nil if it is implausibly large, so that adding to the result can't overflow.
     package borrowing func count(_ column: Int32) -> UInt64? {
         let number = unsigned(column)
         return number < 1 << 62 ? number : nil

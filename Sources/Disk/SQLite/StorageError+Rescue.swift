@@ -1,7 +1,7 @@
 import Glibc
 
 extension StorageError {
-    /// What is left to do for damage that no other replica can mend. It ends with a command that can be pasted.
+    /// The advice for damage that no other replica can repair. It ends with a command that can be pasted.
     package static func rescueAdvice(forReplica directory: String) -> String {
         "restore a backup, or save what is left with \(salvageCommand(from: nodeDirectory(ofReplica: directory)))"
     }

@@ -9,15 +9,15 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case inUse
         /// Another program has held a file's lock for too long.
         case busy
-        /// Written by a version of this software that this one does not know.
+        /// An unknown version of this software wrote the file.
         case newerVersion
         /// What is on the disk is not what was written. A replica whose ledger is damaged must not vote.
         case damaged
         /// The disk is full.
         case full
-        /// The operating system reported an I/O error. Nothing may be assumed about writes that were not acknowledged, and the process must end.
+        /// The operating system reported an I/O error. The state of unacknowledged writes is unknown, and the process must end.
         case inputOutput
-        /// The caller has put off or ended the check of a table. That says nothing about its files.
+        /// The caller postponed or cancelled the check of a table. This says nothing about its files.
         case interrupted
         /// Anything else: a wrong use of the program, or a bug in it.
         case other
@@ -25,18 +25,18 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
 
     package let kind: Kind
     package let description: String
-    /// Whether a ledger's pages or rows are damaged. Unlike a lost or an outdated ledger, such a one may be repairable.
+    /// Whether a ledger's pages or rows are damaged. Unlike a lost or outdated ledger, such a ledger may be repairable.
     package private(set) var isOfLedgerPages = false
-    /// Whether the lack of space was foreseen, so that no write has failed.
+    /// Whether the lack of space was detected in advance, so that no write failed.
     package private(set) var isForeseen = false
 
     /// The description without the advice, which follows a semicolon.
     package var cause: Substring { description.prefix { $0 != ";" } }
 
-    /// Whether the error says that a file holds something wrong. A permission, a lock or a newer version does not.
+    /// Whether the error is about a file's contents, as opposed to a permission, a lock or a newer version.
     package var isOfContents: Bool { kind == .damaged || kind == .foreign }
 
-    /// The end of a message about the ledger at `path`, which may have forgotten what the replica promised or accepted.
+    /// The advice that ends a message about the ledger at `path`, which may have lost what the replica promised or accepted.
     package static func mustNotVote(_ path: String) -> String {
         let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "its directory"
         let replace = "decree replace --endpoint HOST:PORT --node NAME"
@@ -80,7 +80,8 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
 
     private static func causeAndAdvice(of error: SQLiteError) -> String {
         if let shortage = error.descriptorShortage { return "\(shortage)" }
-        // SQLite drops the cause of an error in one of its layers. The failed call has closed its files, so a few descriptors are free again.
+        // SQLite loses the cause of an error in one of its layers, so probe for it. Ask for several descriptors, since the failed call
+        // closed its files.
         if let shortage = DescriptorShortage(needing: 4) { return "\(error), probably because \(shortage)" }
         return "\(error); check the disk and the file's permissions"
     }
@@ -95,7 +96,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
             let hint = error.mayBeOfAddition ? " (if somebody has added a view or an index, first drop it with the same sqlite3)" : ""
             self.init(.damaged, "\(path) is damaged: \(error)\(hint)\(advice)")
             isOfLedgerPages = !advice.isEmpty
-        // The failed connection has deleted the companion files that it could make, so a few inodes may be free again.
+        // The failed connection deleted the companion files that it had created, so a few inodes may be free again.
         case .inputOutput where error.mayBeFailedCreation && Self.lacksInodes(beside: path):
             self.init(.full, "\(path): the disk has no room for more files (inodes); delete other files there and try again")
         case .inputOutput where error.code == SQLiteError.indexMismatch: self.init(.inputOutput, "\(path): \(error); start again")

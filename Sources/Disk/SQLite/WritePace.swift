@@ -1,7 +1,7 @@
-/// Decides how long the writer of a file rests after it has synced a piece, so that others' syncs have the disk meanwhile.
+/// Decides how long a file's writer sleeps after syncing a chunk, so that other syncs can use the disk.
 ///
-/// It rests three times as long as the sync took. In five seconds, the time of a table's batch, that is half a second at most. So even a writer that
-/// always has work hardly loses by it.
+/// It sleeps three times as long as the sync took, but at most half a second in five seconds, the duration of a table's batch. So even a
+/// writer that is always busy loses little.
 package struct WritePace {
     package static let restMax = Duration.milliseconds(10)
     package static let window = Duration.seconds(5)
@@ -14,7 +14,7 @@ package struct WritePace {
         windowBegan = now
     }
 
-    /// `sync` is how long the last sync took.
+    /// Returns how long to sleep. `sync` is how long the last sync took.
     package mutating func rest(after sync: Duration, at now: ContinuousClock.Instant) -> Duration {
         if now - windowBegan >= Self.window {
             windowBegan = now

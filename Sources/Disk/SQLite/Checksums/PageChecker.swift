@@ -2,8 +2,8 @@ import DecreeCSQLite
 import DecreeHashing
 import Synchronization
 
-/// Follows one connection's calls on a database and its write-ahead log. It compares what is read with the sums, and records what is
-/// written. Results are SQLite's codes.
+/// Intercepts one connection's I/O on a database and its write-ahead log. It verifies reads against the page checksums, and records the
+/// checksums of writes. Methods return SQLite result codes.
 final class PageChecker {
     typealias Read = (UnsafeMutableRawBufferPointer, _ offset: Int) -> Int32
 
@@ -14,11 +14,11 @@ final class PageChecker {
     /// Set from the beginning of a checkpoint until its first read.
     var isCheckpointBeginning = false
     var isLogOpen = false
-    /// The commit that is on its way into the write-ahead log.
+    /// The commit that is being written to the write-ahead log.
     private var prepared: (index: Int, pageCount: Int)?
-    /// A checkpoint writes each page right after it has read its frame.
+    /// The frame that was read last. A checkpoint writes each page right after reading its frame.
     private var lastReadFrame: Int?
-    /// A checkpoint cuts the file to its size only if it has copied all frames. The sync comes next.
+    /// Set between a checkpoint's truncation and its sync. A checkpoint truncates the file only if it copied all frames.
     private var isCheckpointComplete = false
 
     init(_ checksums: PageChecksums) { self.checksums = checksums }
@@ -28,13 +28,14 @@ final class PageChecker {
     func readFile(into bytes: UnsafeMutableRawBufferPointer, at offset: Int, _ read: Read) -> Int32 {
         let (index, start) = offset.quotientAndRemainder(dividingBy: Self.pageBytes)
         if start == 0, bytes.count == Self.pageBytes { return readPage(index + 1, into: bytes, read) }
-        // SQLite reads the header's counter by itself, which decides only whether it keeps its cache.
+        // SQLite reads the header's change counter on its own. That decides only whether it keeps its cache, so it is not checked.
         if index == 0, start > 0 { return read(bytes, offset) }
         guard start + bytes.count <= Self.pageBytes else { return refuse("its header names another page size") }
         return readPart(from: start, into: bytes) { readPage(index + 1, into: $0, read) }
     }
 
-    /// Newer libraries read parts of overflow pages, and only a whole page has a checksum.
+    /// Serves a partial read from the whole page, since only whole pages have checksums. Newer SQLite versions read parts of overflow
+    /// pages.
     private func readPart(from start: Int, into bytes: UnsafeMutableRawBufferPointer, _ readWhole: (UnsafeMutableRawBufferPointer) -> Int32)
         -> Int32
     {
@@ -48,7 +49,7 @@ final class PageChecker {
     private func readPage(_ page: Int, into bytes: UnsafeMutableRawBufferPointer, _ read: Read) -> Int32 {
         let code = read(bytes, (page - 1) * Self.pageBytes)
         guard code == SQLITE_OK || code == SQLiteError.shortRead && page <= checksums.pageCount else { return code }
-        // This read has no lock against checkpoints. It tells SQLite to open the write-ahead log, and to read the page again.
+        // Skip the check: this read has no lock against checkpoints. It only makes SQLite open the write-ahead log and reread the page.
         if page == 1, !isLogOpen, bytes[19] == 2 { return code }
         let checksum = PageChecksum.of(UnsafeRawBufferPointer(bytes), page: page)
         if checksums.map.withLock({ $0.recordRead(of: page, checksum: checksum) }) { return code }
@@ -89,7 +90,7 @@ final class PageChecker {
     func readLog(into bytes: UnsafeMutableRawBufferPointer, at offset: Int, _ read: Read) -> Int32 {
         if exchange(&isCheckpointBeginning, with: false), case let code = checkUncopiedFrames(read), code != SQLITE_OK { return code }
         let (index, start) = LogLayout.position(at: offset)
-        // SQLite reads a frame with its header only for its own checksum.
+        // SQLite reads a frame's header only to compute its own checksum, so this read is not checked.
         guard start >= LogLayout.frameHeaderBytes else { return read(bytes, offset) }
         guard start + bytes.count <= LogLayout.frameBytes else { return SQLiteError.unforeseenCall }
         if bytes.count == Self.pageBytes { return readPage(ofFrame: index, into: bytes, read) }
@@ -106,8 +107,8 @@ final class PageChecker {
         return code
     }
 
-    /// A checkpoint that stopped at a bad frame would leave the file with half a commit. One that does not begin leaves an older state,
-    /// which the ledger continues.
+    /// Verifies all frames before a checkpoint copies any. Stopping at a bad frame would leave half a commit in the file, whereas not
+    /// starting leaves an older state, from which the ledger can be replayed.
     private func checkUncopiedFrames(_ read: Read) -> Int32 {
         let (start, versions) = checksums.map.withLock { $0.uncopied }
         return withUnsafeTemporaryAllocation(byteCount: Self.framesPerRead * LogLayout.frameBytes, alignment: 8) { chunk in
@@ -145,7 +146,7 @@ final class PageChecker {
         return checksums.map.withLock { $0.recordFrame(index, version) } ? SQLITE_OK : refuse("another program has changed its -wal")
     }
 
-    /// The sums of a commit are durable before its last frame is written. So any program may checkpoint it, also after a crash.
+    /// Makes a commit's checksums durable before its last frame is written. So any program may checkpoint the commit, even after a crash.
     private func prepareCommit(through index: Int, pageCount: Int) -> Int32 {
         prepared = (index, pageCount)
         let versions = checksums.map.withLock { $0.uncommitted(through: index) }
@@ -154,7 +155,7 @@ final class PageChecker {
         }
     }
 
-    /// A transaction that has failed may have left frames.
+    /// Starts a write transaction, and drops any frames that a failed one left.
     func beginTransaction() {
         isCheckpointBeginning = false
         prepared = nil
@@ -167,7 +168,7 @@ final class PageChecker {
         checksums.store.withLock { $0?.commit() }
     }
 
-    /// SQLite starts the log over only after a complete checkpoint, which may have been another program's.
+    /// Records that SQLite restarts the log. It does that only after a complete checkpoint, which may have been another program's.
     private func restartLog() -> Int32 {
         Self.code { () throws(StorageError) in
             try checksums.settle()

@@ -1,36 +1,36 @@
 import DecreeHashing
 import Synchronization
 
-/// Keeps a database's sums on the disk. Only the thread that writes the database calls it.
+/// Stores a database's page checksums on disk. Only the thread that writes the database calls it.
 package protocol PageChecksumStore: Sendable {
-    /// Records a commit that may follow, in place of one that did not. Durable on return.
+    /// Durably records the checksums of a commit that is about to happen. Replaces any prepared commit that did not happen.
     mutating func prepare(_ versions: [PageVersion], pageCount: Int) throws(StorageError)
-    /// The prepared commit has happened.
+    /// Records that the prepared commit happened.
     mutating func commit()
-    /// The database's file durably has all commits.
+    /// Records that the database file durably holds all commits.
     mutating func settle(_ map: PageMap) throws(StorageError)
 }
 
-/// The sums of one database. All of a process's connections to it share them, on any thread.
+/// The page checksums of one database. All of a process's connections to it share them, on any thread.
 package final class PageChecksums: Sendable {
-    /// Event loops take this lock, so nothing waits for the disk under it.
+    /// Never wait for the disk under this lock, since event loops take it.
     let map: Mutex<PageMap>
     let store: Mutex<(any PageChecksumStore)?>
     let logFrames = LogFrames()
     private let firstMismatch = Mutex<String?>(nil)
 
-    /// Without a `store`, the sums end with this value.
+    /// Without a `store`, the checksums are kept only in memory.
     package init(_ map: PageMap, store: (any PageChecksumStore)? = nil) {
         self.map = Mutex(map)
         self.store = Mutex(store)
     }
 
-    /// Describes the first page that was not as written. Nil if there was none.
+    /// Describes the first page that did not match its checksum, if any.
     package var mismatch: String? { firstMismatch.withLock { $0 } }
     package var stored: [UInt32] { map.withLock { $0.stored } }
     package var pageCount: Int { map.withLock { $0.pageCount } }
 
-    /// Checks the whole pages in a piece of the file that was read without SQLite's locks. Returns false at a mismatch.
+    /// Checks the whole pages in a chunk of the file that was read without SQLite's locks. Returns false on a mismatch.
     package func check(_ chunk: [UInt8], at offset: UInt64) -> Bool {
         let pageBytes = PageChecksum.pageBytes
         return (0..<chunk.count / pageBytes).allSatisfy { index in
@@ -42,7 +42,7 @@ package final class PageChecksums: Sendable {
         }
     }
 
-    /// Records a checkpoint that has copied all frames, and has synced the file.
+    /// Records a checkpoint that copied all frames and synced the file.
     package func settle() throws(StorageError) {
         let settled = map.withLock { map in
             map.settle()

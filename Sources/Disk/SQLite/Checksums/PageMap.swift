@@ -2,7 +2,7 @@ import DecreeHashing
 
 /// One version of a page.
 package struct PageVersion: Hashable, Sendable {
-    /// From 1.
+    /// The page number, counted from 1.
     package let page: UInt32
     package let checksum: UInt32
 
@@ -12,21 +12,21 @@ package struct PageVersion: Hashable, Sendable {
     }
 }
 
-/// What each page of a database's file, and each frame of its write-ahead log, has to hold (docs/internals/page-sums.md).
+/// The expected checksum of each page of a database file, and of each frame of its write-ahead log (docs/internals/page-sums.md).
 package struct PageMap: Sendable {
     private struct Frame {
         let version: PageVersion
-        /// A checkpoint of this process has written it into the file.
+        /// Whether a checkpoint of this process wrote the frame into the database file.
         var isCopied = false
     }
 
-    /// The sums of the file's pages, from page 1 on.
+    /// The checksums of the file's pages, starting with page 1.
     package private(set) var stored: [UInt32]
-    /// The size of the database as of its last commit.
+    /// The size of the database in pages, as of its last commit.
     package private(set) var pageCount: Int
     private var frames: [Frame]
     private(set) var committedCount: Int
-    /// The file is known to have so many of the frames.
+    /// How many frames are known to be in the database file.
     private var settledCount = 0
 
     /// `checksums` are as of the last commit, and `frames` are the committed ones.
@@ -37,14 +37,14 @@ package struct PageMap: Sendable {
         committedCount = frames.count
     }
 
-    /// A map that learns each sum from the first read of its page.
+    /// Creates a map that learns each checksum from the first read of its page.
     package init(unknownBytes byteCount: UInt64) {
         self.init(checksums: Array(repeating: PageChecksum.unknown, count: Int(byteCount) / PageChecksum.pageBytes))
     }
 
     // MARK: The file
 
-    /// Returns false if the file must not hold this.
+    /// Checks a page that was read from the file, and learns its checksum if that is unknown. Returns false on a mismatch.
     mutating func recordRead(of page: Int, checksum: UInt32) -> Bool {
         if page <= stored.count {
             if stored[page - 1] == PageChecksum.unknown { stored[page - 1] = checksum }
@@ -79,7 +79,7 @@ package struct PageMap: Sendable {
     /// Nil if this process knows of no such frame.
     func frame(_ index: Int) -> PageVersion? { index < frames.count ? frames[index].version : nil }
 
-    /// Returns false if another program has changed the write-ahead log.
+    /// Records a written frame. Returns false if another program changed the write-ahead log.
     mutating func recordFrame(_ index: Int, _ version: PageVersion) -> Bool {
         guard (committedCount...frames.count).contains(index) else { return false }
         if index == frames.count { frames.append(Frame(version: version)) } else { frames[index] = Frame(version: version) }
@@ -106,7 +106,7 @@ package struct PageMap: Sendable {
         store(frames[index].version.checksum, of: Int(frames[index].version.page))
     }
 
-    /// Records a checkpoint that has copied all frames.
+    /// Records a checkpoint that copied all frames.
     mutating func settle() {
         stored.apply(frames[settledCount..<committedCount].lazy.map(\.version), pageCount: pageCount)
         settledCount = committedCount
@@ -125,13 +125,13 @@ package struct PageMap: Sendable {
 }
 
 extension [UInt32] {
-    /// Changes the sums of a database as one or several commits do.
+    /// Updates a database's checksums with the pages of one or more commits.
     package mutating func apply(_ versions: some Sequence<PageVersion>, pageCount: Int) {
         resize(toPages: pageCount)
         for version in versions where indices.contains(Int(version.page) - 1) { self[Int(version.page) - 1] = version.checksum }
     }
 
-    /// SQLite never writes the page that has its locks, so that one stays unknown.
+    /// Resizes the list, with unknown checksums for new pages. SQLite never writes its lock-byte page, so that one stays unknown.
     fileprivate mutating func resize(toPages pageCount: Int) {
         if pageCount < count { removeLast(count - pageCount) }
         append(contentsOf: repeatElement(PageChecksum.unknown, count: pageCount - count))

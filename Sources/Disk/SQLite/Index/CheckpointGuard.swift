@@ -1,18 +1,19 @@
 import DecreeCSQLite
 
-/// Keeps all other connections from checkpointing a write-ahead log, and from starting it over. They would trust a damaged `-shm`, and lose
-/// commits (docs/internals/files.md, rule 1).
+/// Prevents all other connections from checkpointing or restarting a write-ahead log. They would trust a damaged `-shm`, and lose commits
+/// (docs/internals/files.md, rule 1).
 ///
-/// SQLite needs the first read lock exclusively to copy frames, and all the others to start the log over. So this holds the first and
-/// the last one shared, and lends them only to its own connection. Readers have three locks left, and rebuilding the index skips busy ones.
+/// SQLite needs the first read lock exclusively to copy frames, and all the others to restart the log. So this guard holds the first and
+/// the last one in shared mode, and yields them only to its own connection. Readers have three locks left, and rebuilding the index skips
+/// busy ones.
 struct CheckpointGuard {
-    /// Calls `xShmLock` of the file below.
+    /// Calls `xShmLock` of the underlying file.
     typealias Lock = (_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32
 
     private static let guarded = mask(LogIndex.firstReadLock) | mask(SQLITE_SHM_NLOCK - 1)
     private static let writeAndCheckpoint = mask(LogIndex.writeLock) | mask(LogIndex.checkpointLock)
 
-    // Both have a bit for each lock.
+    // Bit masks, with one bit for each lock.
     private var held: Int32 = 0
     private var heldExclusivelyBySQLite: Int32 = 0
 
@@ -20,9 +21,10 @@ struct CheckpointGuard {
     mutating func perform(_ first: Int32, count: Int32, flags: Int32, _ lock: Lock) -> Int32 {
         let locks = Self.mask(first, count: count)
         if held & locks != 0 {
-            // A connection's shared locks are not counted, so SQLite's unlocking would drop this one.
+            // Skip the call: a connection's shared locks are not counted, so SQLite's unlock would drop the guard's lock.
             if flags & SQLITE_SHM_SHARED != 0 { return SQLITE_OK }
-            // Only the write lock or the checkpoint lock keeps others out meanwhile. Without them SQLite begins a read, and takes another lock.
+            // Yield the lock only while the write or checkpoint lock keeps others out. Without them, SQLite is beginning a read, and will
+            // take another lock.
             guard heldExclusivelyBySQLite & Self.writeAndCheckpoint != 0 else { return SQLITE_BUSY }
             release(locks, lock)
         }
@@ -33,10 +35,10 @@ struct CheckpointGuard {
         return code
     }
 
-    /// SQLite's VFS does not release the locks of a connection that unmaps the index while the process has others.
+    /// Releases the guard's locks. SQLite's VFS does not, if a connection unmaps the index while the process has other connections.
     mutating func releaseAll(_ lock: Lock) { release(Self.guarded, lock) }
 
-    /// A reader may hold a lock exclusively for a moment. Then the connection's next call tries again.
+    /// Takes the guarded locks that are not held. If a reader briefly holds one exclusively, the connection's next call tries again.
     private mutating func takeMissing(_ lock: Lock) {
         var missing = Self.guarded & ~held & ~heldExclusivelyBySQLite
         while let number = Self.removeFirst(from: &missing) {

@@ -2,15 +2,15 @@ import DecreeCSQLite
 
 package enum LogIndexVerdict: Sendable {
     case intact
-    /// The log has a commit behind the index's last. A writer that is killed leaves that too, if another program keeps the index open.
+    /// The log has a commit after the index's last one. A killed writer also leaves this state, if another program keeps the index open.
     case lacksCommit
     case damaged
 }
 
 /// Compares a whole `-shm` with its `-wal`, for a tool that hands the database to a program without an `IndexChecker`.
 ///
-/// It only reads, and through SQLite's own descriptors, since closing another one would drop SQLite's locks. The connection is in a read
-/// transaction. So a writer can append frames meanwhile, but can start the log over only if the file has them all.
+/// It only reads, and uses SQLite's own descriptors, since closing another one would drop SQLite's locks. The connection is in a read
+/// transaction. So a writer can append frames meanwhile, but can restart the log only if all frames are in the database file.
 struct IndexAudit {
     private typealias File = UnsafeMutablePointer<sqlite3_file>
 
@@ -30,7 +30,8 @@ struct IndexAudit {
         (self.database, self.file, self.log) = (database, file, log)
     }
 
-    /// An index without a valid header counts as intact, since SQLite rebuilds it. So does one that can't be mapped, which SQLite ignores.
+    /// Runs the audit. An index without a valid header counts as intact, since SQLite rebuilds it. So does one that can't be mapped, since
+    /// SQLite ignores it.
     mutating func run() throws(StorageError) -> LogIndexVerdict {
         guard map(region: 0) else { return .intact }
         for _ in 0..<Self.attemptsMax {
@@ -39,7 +40,7 @@ struct IndexAudit {
             if try matchesLog(header, copiedCount: copiedCount) {
                 return try hasCommit(behind: header) && isLatest(header) ? .lacksCommit : .intact
             }
-            // Otherwise the log has started over meanwhile, or the index was rebuilt.
+            // Retry if the log was restarted meanwhile, or the index was rebuilt.
             if index.header?.salt == header.salt, index.copiedCount >= copiedCount { return .damaged }
         }
         return .intact
@@ -65,7 +66,7 @@ struct IndexAudit {
         return try fileHas(first: copiedCount, of: frames)
     }
 
-    /// A checkpoint skips a frame if its page has a later one, or has been cut off.
+    /// Whether the database file has the first `count` frames. A checkpoint skips a frame if its page has a later frame, or was truncated.
     private func fileHas(first count: Int, of frames: [LogLayout.FrameHeader]) throws(StorageError) -> Bool {
         var seen: Set<UInt32> = []
         var pageCount = Int.max
@@ -78,7 +79,7 @@ struct IndexAudit {
         return true
     }
 
-    /// Only frames with a right checksum count, since a crash or a full disk leaves torn ones.
+    /// Whether the log has a commit after `header`. Only frames with a valid checksum count, since a crash or a full disk leaves torn ones.
     private func hasCommit(behind header: LogIndex.Header) throws(StorageError) -> Bool {
         guard let salt = try read(log, LogLayout.headerBytes, at: 0).withUnsafeBytes(LogLayout.salt),
             !LogLayout.isSalt(header.salt, laterThan: salt)
@@ -101,13 +102,14 @@ struct IndexAudit {
         }
     }
 
-    /// The log's header and that of each frame end with a checksum.
+    /// Reads the checksum that ends at `end`. The log's header and each frame's header end with one.
     private func storedChecksum(before end: Int) throws(StorageError) -> (UInt32, UInt32) {
         let both = try read(log, 8, at: end - 8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self).bigEndian }
         return (UInt32(both >> 32), UInt32(truncatingIfNeeded: both))
     }
 
-    /// A writer changes the header after it has written its commit, and holds the write lock until then.
+    /// Whether `header` is still current, and no writer is active. A writer updates the header after writing its commit, and holds the
+    /// write lock until then.
     private func isLatest(_ header: LogIndex.Header) -> Bool {
         let methods = file.pointee.pMethods.pointee
         guard index.header == header, methods.xShmLock(file, LogIndex.writeLock, 1, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED) == SQLITE_OK else {
@@ -117,7 +119,7 @@ struct IndexAudit {
         return index.header == header
     }
 
-    /// Bytes behind the file's end are zeros.
+    /// Bytes beyond the end of the file read as zeros.
     private func read(_ file: File, _ count: Int, at offset: Int) throws(StorageError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
         let code = file.pointee.pMethods.pointee.xRead(file, &bytes, Int32(count), Int64(offset))

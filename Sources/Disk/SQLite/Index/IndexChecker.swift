@@ -1,15 +1,15 @@
 import DecreeCSQLite
 import Synchronization
 
-/// Keeps a damaged `-shm` from deciding anything (docs/internals/files.md, "The index of a log").
+/// Detects a damaged `-shm` before SQLite acts on it (docs/internals/files.md, "The index of a log").
 ///
 /// SQLite trusts that index of the write-ahead log. With a wrong one it reads an older version of a page, which has valid checksums, or
-/// starts the log over before the file has all frames. So this follows one connection's calls, and compares each choice of SQLite with
-/// the `LogFrames`. A transaction's *snapshot* is the header of the index as it was at its beginning. Results are SQLite's codes.
+/// restarts the log before all frames are in the database file. So this class intercepts one connection's calls, and checks each of
+/// SQLite's choices against `LogFrames`. A transaction's *snapshot* is the index's header at its start. Methods return SQLite result codes.
 final class IndexChecker {
     typealias Read = (UnsafeMutableRawBufferPointer, _ offset: Int) -> Int32
 
-    /// With sums, a mismatch counts as one of those: the replica closes, and its process goes on.
+    /// If set, an index mismatch is reported as a checksum mismatch: the replica closes, and the process keeps running.
     private let checksums: PageChecksums?
     private let log: LogFrames
     private let readFile: Read
@@ -19,9 +19,9 @@ final class IndexChecker {
     private var isWriting = false
     private var hasWritten = false
     private var isCheckpointing = false
-    /// A checkpoint writes each page right after it has read its frame.
+    /// The frame that was read last. A checkpoint writes each page right after reading its frame.
     private var lastReadFrame: Int?
-    /// The first of its own frames that the writer has ignored. That is right only after a rollback.
+    /// The first of its own uncommitted frames that the writer ignored. Ignoring one is correct only after a rollback.
     private var firstIgnoredFrame = Int.max
 
     init(checksums: PageChecksums?, readFile: @escaping Read, readLog: @escaping Read) {
@@ -35,7 +35,7 @@ final class IndexChecker {
 
     func recordMapping(ofRegion number: Int, at address: UnsafeMutableRawPointer) { index.add(region: number, at: address) }
 
-    /// SQLite closes the log next. Without a snapshot, nothing here reads it.
+    /// Call this before SQLite unmaps the index. It closes the log next, so this clears the snapshot, which stops all reads of the log.
     func willUnmap() {
         // A commit of another thread may have made the header valid again.
         if isDamaged { index.invalidate() }
@@ -43,8 +43,8 @@ final class IndexChecker {
         snapshot = nil
     }
 
-    /// Whether the index leads to all the frames that this process knows. It reads no file, so frames that an earlier process has copied
-    /// make it false too.
+    /// Whether the index finds all the frames that this process knows. It reads no file, so it is also false if an earlier process copied
+    /// some of them.
     var isWholeIndexRight: Bool {
         let known = log.state.withLock { $0 }
         guard let header = index.header, let salt = known.salt, known.committedCount > 0 else { return true }
@@ -54,17 +54,18 @@ final class IndexChecker {
             && index.findsNewestFrames(of: known.frames.prefix(known.committedCount).map(\.page), from: copiedCount)
     }
 
-    /// The number of frames behind which SQLite appends. Nil if it has yet to rebuild the index.
+    /// The number of frames after which SQLite appends. Nil if it has yet to rebuild the index.
     var frameCount: Int? { index.header?.frameCount }
 
     func invalidateIndex() { index.invalidate() }
 
-    /// SQLite has a read lock. It begins again if the header changes around this call, so the one read here is its snapshot.
+    /// Call this when SQLite has taken a read lock. SQLite retries if the header changes around this call, so the header that is read here
+    /// is its snapshot.
     func beginReading() -> Int32 {
         let known = log.state.withLock { (salt: $0.salt, frameCount: $0.committedCount) }
         snapshot = index.header
         guard let snapshot, let salt = known.salt, known.frameCount > 0 else { return SQLITE_OK }
-        // An outdated header causes no read if the connection has cached the pages of that time.
+        // Check for an outdated header now: it causes no read if the connection has cached the pages of that time.
         if snapshot.salt == salt { return snapshot.frameCount < known.frameCount ? refuse() : SQLITE_OK }
         if LogLayout.isSalt(snapshot.salt, laterThan: salt) { return SQLITE_OK }
         let (code, inFile) = NonblockingReads.waiting(saltOfLog)
@@ -75,7 +76,7 @@ final class IndexChecker {
 
     func beginWriting() { isWriting = true }
 
-    /// The connection still has the write lock.
+    /// Call this while the connection still holds the write lock.
     func endWriting() {
         let header = index.header
         log.state.withLock { $0.commit(frameCount: header?.salt == $0.salt ? header?.frameCount ?? 0 : 0) }
@@ -98,7 +99,7 @@ final class IndexChecker {
 
     // MARK: Reads
 
-    /// The file's page is the right one only if the log has none for this snapshot, or the same.
+    /// Checks a read from the database file. It is correct only if the log has no frame of that page in this snapshot, or an identical one.
     func didReadFile(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
         let (number, start) = offset.quotientAndRemainder(dividingBy: LogLayout.pageBytes)
         guard let snapshot, start + bytes.count <= LogLayout.pageBytes else { return SQLITE_OK }
@@ -110,14 +111,14 @@ final class IndexChecker {
         }
         if isOvertaken { return refuse() }
         guard let uncopied else { return SQLITE_OK }
-        // Another program's checkpoint may have copied the frame. The log may even have started over since.
+        // Another program's checkpoint may have copied the frame. The log may even have been restarted since.
         let (code, isSame) = compare(bytes, withFrame: uncopied, from: start)
         return isSame || code != SQLITE_OK || index.header?.salt != snapshot.salt ? code : refuse()
     }
 
     func willReadLog(at offset: Int) -> Int32 {
         let (frame, start) = LogLayout.position(at: offset)
-        // SQLite reads a frame with its header only for its own checksum.
+        // SQLite reads a frame's header only to compute its own checksum, so this read is not checked.
         guard start >= LogLayout.frameHeaderBytes else { return SQLITE_OK }
         if case let code = learnFrames(), code != SQLITE_OK { return code }
         guard let snapshot else { return SQLITE_OK }
@@ -133,7 +134,8 @@ final class IndexChecker {
         return isRight ? SQLITE_OK : refuse()
     }
 
-    /// SQLite does not tell its VFS of a rollback. So a writer may pass over its uncommitted frames, until it writes behind them.
+    /// Returns the frame from which SQLite should read `page`. SQLite does not tell its VFS about a rollback, so a writer may skip its
+    /// uncommitted frames, as long as it does not then append after them.
     private func expectedFrame(of page: UInt32, having chosen: Int?, _ state: LogFrames.State, _ snapshot: LogIndex.Header) -> (
         frame: Int?, isOvertaken: Bool
     ) {
@@ -158,7 +160,7 @@ final class IndexChecker {
         }
     }
 
-    /// `header` is nil if a transaction writes a page again, and so overwrites its frame.
+    /// Checks and records a frame that is about to be written. `header` is nil if a transaction overwrites the page in one of its frames.
     private func willWrite(_ frame: Int, _ header: LogLayout.FrameHeader?) -> Int32 {
         if case let code = learnFrames(), code != SQLITE_OK { return code }
         let isRight = log.state.withLock { state in
@@ -175,21 +177,21 @@ final class IndexChecker {
 
     func writeFile(at offset: Int, _ write: () -> Int32) -> Int32 {
         guard let frame = lastReadFrame.take() else { return write() }
-        // The checkpoint's lock keeps the log from starting over.
+        // The checkpoint's lock keeps the log from being restarted.
         guard log.state.withLock({ Int($0.frames[frame].page) }) == offset / LogLayout.pageBytes + 1 else { return refuse() }
         let code = write()
         if code == SQLITE_OK { log.state.withLock { $0.recordCopy(ofFrame: frame) } }
         return code
     }
 
-    /// SQLite is about to drop all frames, since it takes them for copied. `salt` is nil if it truncates the log.
+    /// Checks that all frames are in the database file, since SQLite is about to drop them. `salt` is nil if it truncates the log.
     func willRestartLog(salt: UInt64?) -> Int32 {
         if isDamaged { return refuse() }
         let (former, uncopied) = log.state.withLock { ($0.salt, $0.uncopied) }
         if !uncopied.isEmpty {
             let (code, inFile) = saltOfLog()
             guard code == SQLITE_OK else { return code }
-            // Under another salt, another program has dropped them already.
+            // If the salt differs, another program has already dropped them.
             if inFile == former, case let code = requireInFile(uncopied), code != SQLITE_OK { return code }
         }
         log.state.withLock { $0.restart(salt: salt) }
@@ -212,13 +214,13 @@ final class IndexChecker {
 
     // MARK: The log itself
 
-    /// Reads the headers of the snapshot's frames that an earlier process or another program has written.
+    /// Reads the headers of the snapshot's frames that an earlier process or another program wrote.
     private func learnFrames() -> Int32 {
         if isDamaged { return refuse() }
         guard let snapshot, snapshot.frameCount > 0 else { return SQLITE_OK }
         while true {
             let (knownCount, version) = log.state.withLock { ($0.salt == snapshot.salt ? $0.frames.count : 0, $0.version) }
-            // If the log has started over, the snapshot is all in the file.
+            // If the log was restarted, the whole snapshot is in the database file.
             guard knownCount < snapshot.frameCount, index.header?.salt == snapshot.salt else { return SQLITE_OK }
             var headers: [LogLayout.FrameHeader] = []
             for frame in knownCount..<snapshot.frameCount {
@@ -247,7 +249,7 @@ final class IndexChecker {
         return (code, isSame == true)
     }
 
-    /// The value is nil after an error. Bytes behind the log's end are zeros.
+    /// Reads and decodes bytes of the log. The value is nil after an error. Bytes beyond the end read as zeros.
     private func read<Value>(_ count: Int, at offset: Int, _ decode: (UnsafeRawBufferPointer) -> Value) -> (code: Int32, Value?) {
         withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { bytes in
             let code = readLog(bytes, offset)

@@ -1,14 +1,14 @@
 import Synchronization
 
-/// The process's own record of which page each frame of a write-ahead log has. The connections to a table share one.
+/// This process's own record of which page is in each frame of a write-ahead log. All connections to a table share one.
 final class LogFrames: Sendable {
     struct Frame {
         let page: UInt32
-        /// The size of the database if the frame commits, and otherwise 0.
+        /// For a commit frame, the size of the database in pages. Otherwise 0.
         let pageCount: UInt32
-        /// The page's frame before this one, or -1.
+        /// The index of the previous frame of the same page, or -1.
         fileprivate let previous: Int32
-        /// A checkpoint of this process has written it into the file.
+        /// Whether a checkpoint of this process wrote the frame into the database file.
         var isCopied = false
     }
 
@@ -17,7 +17,7 @@ final class LogFrames: Sendable {
         private(set) var salt: UInt64?
         private(set) var frames: [Frame] = []
         private(set) var committedCount = 0
-        /// Grows with each change, so that a thread can read the log without the lock.
+        /// Incremented on each change, so that a thread can read the log without the lock, and then detect a concurrent change.
         private(set) var version = 0
         private var newest: [UInt32: Int32] = [:]
 
@@ -42,7 +42,7 @@ final class LogFrames: Sendable {
             }
         }
 
-        /// Drops the frames behind the last commit, which has so many.
+        /// Marks the first `frameCount` frames as committed, and drops the uncommitted ones after them.
         mutating func commit(frameCount: Int) {
             keepFirst(max(frameCount, committedCount))
             committedCount = frames.count
@@ -50,7 +50,7 @@ final class LogFrames: Sendable {
 
         mutating func recordCopy(ofFrame frame: Int) { frames[frame].isCopied = true }
 
-        /// The page's newest frame before `end`, and whether the file has a later one.
+        /// Returns the page's newest frame before `end`, and whether a later frame of it was already copied to the database file.
         func frame(of page: UInt32, before end: Int) -> (frame: Int?, isOvertaken: Bool) {
             var (frame, isOvertaken) = (Int(newest[page] ?? -1), false)
             while frame >= end {
@@ -60,7 +60,7 @@ final class LogFrames: Sendable {
             return (frame < 0 ? nil : frame, isOvertaken)
         }
 
-        /// The frames that the file needs, and that no checkpoint of this process has copied.
+        /// The frames that the database file still needs, and that no checkpoint of this process has copied.
         var uncopied: [(frame: Int, page: UInt32)] {
             guard let pageCount = frames.prefix(committedCount).last?.pageCount else { return [] }
             return (0..<committedCount).compactMap { index in
@@ -71,11 +71,11 @@ final class LogFrames: Sendable {
         }
     }
 
-    /// The memory of a log that a long reader has made larger than this is given back.
+    /// If a long reader made the log grow beyond this many frames, their memory is freed when the log restarts.
     private static let framesKeptMax = 16_384
 
-    /// Event loops take this lock, so nothing waits for the disk under it.
+    /// Never wait for the disk under this lock, since event loops take it.
     let state = Mutex(State())
-    /// Once the index was wrong, these connections read and write nothing more.
+    /// Once this is set, these connections refuse all reads and writes.
     let isIndexDamaged = Atomic(false)
 }

@@ -1,9 +1,9 @@
 /// One connection's view of the `-shm`, in which SQLite looks up which frame of the write-ahead log has a page. Other threads and programs
-/// write it meanwhile. Format: <https://www.sqlite.org/walformat.html#the_wal_index_file_format>.
+/// write it concurrently. Format: <https://www.sqlite.org/walformat.html#the_wal_index_file_format>.
 struct LogIndex {
-    /// A state of the log: what a transaction sees of it.
+    /// The state of the log as one transaction sees it.
     struct Header: Equatable {
-        /// Changes whenever the log starts over.
+        /// Changes whenever the log is restarted.
         let salt: UInt64
         let frameCount: Int
     }
@@ -29,7 +29,7 @@ struct LogIndex {
         regions[number] = address.assumingMemoryBound(to: UInt32.self)
     }
 
-    /// Nil unless SQLite would accept it, and the pages have our size.
+    /// The index's header. Nil unless SQLite would accept it, and its page size is ours.
     var header: Header? {
         guard let words = regions.first ?? nil else { return nil }
         let copy = UnsafeRawPointer(words).loadUnaligned(as: SIMD16<UInt32>.self)
@@ -48,7 +48,7 @@ struct LogIndex {
         return number < regions.count ? regions[number]?[word] : nil
     }
 
-    /// SQLite takes so many frames for copied, and reads their pages from the database's file.
+    /// How many frames SQLite considers checkpointed. It reads their pages from the database file.
     var copiedCount: Int { Int((regions.first ?? nil)?[2 * Self.headerWords] ?? 0) }
 
     static func region(ofFrame frame: Int) -> Int { (prefixWords + frame) / pageWordsPerRegion }
@@ -78,8 +78,8 @@ struct LogIndex {
         return nil
     }
 
-    /// Has the next transaction of any program make the index again, from the log. Only the header's checksum is cleared: a writer that
-    /// found another number of frames there would overwrite committed ones.
+    /// Makes the next transaction of any program rebuild the index from the log. Only the header's checksum is cleared: a writer that found
+    /// a different frame count there would overwrite committed frames.
     func invalidate() {
         guard let words = regions.first ?? nil else { return }
         (words + Self.headerWords - 2).update(repeating: 0, count: 2)

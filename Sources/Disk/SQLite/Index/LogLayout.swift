@@ -1,6 +1,6 @@
 import DecreeHashing
 
-/// Where things lie in a write-ahead log. Format: <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.
+/// The layout of a write-ahead log. Format: <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.
 enum LogLayout {
     static let pageBytes = PageChecksum.pageBytes
     static let headerBytes = 32
@@ -9,7 +9,7 @@ enum LogLayout {
 
     struct FrameHeader {
         let page: UInt32
-        /// The size of the database if the frame commits, and otherwise 0.
+        /// For a commit frame, the size of the database in pages. Otherwise 0.
         let pageCount: Int
         let salt: UInt64
 
@@ -28,7 +28,8 @@ enum LogLayout {
 
     static func offset(ofFrame frame: Int) -> Int { headerBytes + frame * frameBytes }
 
-    /// SQLite adds 1 to the first half of the salt whenever it starts the log over, and otherwise draws it at random.
+    /// Whether `salt` is from a later restart of the log than `other`. SQLite increments the salt's first half on each restart, and
+    /// otherwise picks it at random.
     static func isSalt(_ salt: UInt64, laterThan other: UInt64) -> Bool { (1...65_536).contains(UInt32(salt >> 32) &- UInt32(other >> 32)) }
 
     /// Continues SQLite's checksum over a range of `bytes`, in this machine's byte order.
