@@ -4,7 +4,7 @@ package struct CheckFinding: Hashable, Sendable, CustomStringConvertible {
         case intact
         /// The node starts, but its behaviour may be unexpected.
         case note
-        /// The node would not start, and end with this exit code.
+        /// The node would not start, but exit with this code.
         case problem(code: Int32)
     }
 

@@ -33,7 +33,7 @@ extension ClusterFile {
         let path = try fields.optionalText("users-file")
         guard let text else { return path.map { .file($0) } }
         guard path == nil else { throw fields.problem("users-file", "users stand in this file already: keep one of the two") }
-        // In YAML, " #" begins a comment, unless it stands in quotes or in a block of text.
+        // In YAML, " #" begins a comment, unless it is inside quotes or a block scalar.
         let style = fields.style(of: "users")
         guard style != .plain || text.contains("\n") else {
             throw fields.problem("users", "write 'users: |', and each user on a line below, indented")

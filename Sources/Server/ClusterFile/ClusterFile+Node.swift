@@ -6,7 +6,7 @@ extension ClusterFile {
         do { return try load(path: path) } catch { throw .configuration("\(error)") }
     }
 
-    /// The cluster, and the node of it that the command is about.
+    /// Loads the cluster, and looks up the node with this name.
     package static func clusterAndNode(
         at path: String, named name: String
     ) throws(ExitFailure) -> (cluster: ClusterDescription, node: NodeDescription) {

@@ -6,7 +6,7 @@ extension ClusterFile {
     /// A key and its value must fit into one message between nodes.
     private static let keyBytesLimit = 1...SessionCommand.keyBytesMax
     private static let valueBytesLimit = 1...(64 << 20)
-    /// A follower that has missed a handover or two must not need a snapshot, and a log must hold more than one message.
+    /// A follower that misses a handover or two must not need a snapshot, and a log must hold more than one message.
     private static let logSlotsLimit = 1_000...100_000_000
     private static let logBytesLimit = (16 << 20)...(1 << 40)
     private static let snapshotsLimit = 1...100
@@ -15,7 +15,7 @@ extension ClusterFile {
     private static let timeoutLimit = 10...600_000
     private static let idleTimeoutLimit = 1000...(7 * 86_400_000)
 
-    /// Those of Redis's `notify-keyspace-events`.
+    /// The letters of Redis's `notify-keyspace-events`.
     private static let keyspaceEventLetters = "KEAg$lshzxetdmn"
 
     static func settings(from fields: inout YAMLFields) throws(ConfigurationProblem) -> ClusterSettings {

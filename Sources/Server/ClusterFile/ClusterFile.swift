@@ -11,20 +11,24 @@ import Yams
 ///     shards:
 ///       shard1: { keys: "a*", leader: dc1 }
 ///
-/// A node that has been taken out leaves `dc1: removed`. One with `drained: true` gets only the replicas that a shard's `nodes` give it.
-/// A shard may have `nodes: [NAME, …]` or `replicas: COUNT`, and the file `replicas: COUNT` for all shards that say neither.
-/// With `witnesses: [NAME, …]`, its replicas on these nodes have no rows. Its `reads:` overrides the cluster's.
-/// With `from: SHARD`, a shard gets its keys from another one. With `into: SHARD` it gives them all away, and with `removed: true` it has no group.
-/// `decree apply` writes `placed: { SHARD: [NAME, …] }` and `added: [SHARD, …]` (`ClusterRows.remembered`).
-/// A node may have `http: HOST:PORT`, `sentinel: HOST:PORT`, `socket: PATH`, `socket-mode: 660` and `listen: HOST`.
-/// At the top level, optional: `cluster-mode: standalone|emulated`, `reads: lease|quorum|everywhere`, `transport: udp|tcp`,
+/// Nodes:
+/// - A removed node stays in the file as `dc1: removed`. A node with `drained: true` gets only the replicas that a shard's `nodes` give it.
+/// - Optional: `http: HOST:PORT`, `sentinel: HOST:PORT`, `socket: PATH`, `socket-mode: 660` and `listen: HOST`.
+///
+/// Shards:
+/// - `nodes: [NAME, …]` or `replicas: COUNT` places its replicas. A top-level `replicas: COUNT` applies to shards with neither.
+/// - `witnesses: [NAME, …]` names the nodes whose replicas have no rows. `reads:` overrides the cluster's setting.
+/// - `from: SHARD` takes keys from another shard, `into: SHARD` gives all keys away, and with `removed: true` it has no group.
+///
+/// Optional at the top level: `cluster-mode: standalone|emulated`, `reads: lease|quorum|everywhere`, `transport: udp|tcp`,
 /// `request-timeout: 4s`, `staleness: 5s`, `idle-timeout: 5m`, `monitoring: open|tls|users`, `replace: manual|automatic`,
-/// `tls: { certificates, plain, clients }`, `users` or `users-file`,
-/// `limits: { key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes }`.
-/// An unknown field is refused, since it would be a typing error that silently does nothing.
-/// `YAMLForms` has the values that count as leaving a field out.
+/// `tls: { certificates, plain, clients }`, `users` or `users-file`, and
+/// `limits: { key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes }`. `decree apply` writes
+/// `placed: { SHARD: [NAME, …] }` and `added: [SHARD, …]` (`ClusterRows.remembered`).
+///
+/// An unknown field is refused, since a typo would otherwise silently do nothing. `YAMLForms` has the values that count as an absent field.
 package enum ClusterFile {
-    /// What `decree apply` has written down about a shard.
+    /// What `decree apply` recorded about a shard.
     private struct Memory {
         let placed: [NodeID]
         let isAdded: Bool
@@ -58,7 +62,7 @@ package enum ClusterFile {
             throw fields.problem("nodes", "every node is drained: take drained: out of a node's line")
         }
         var placement = ReplicaPlacement(nodes.filter { !$0.isDrained })
-        // A name may be that of a node which has been removed since.
+        // A name may belong to a node that was removed since.
         let placed: [String: [NodeID]] = try fields.lists("placed").mapValues { names in nodes.filter { names.contains($0.name) }.map(\.id)
         }
         for ids in placed.values { placement.note(ids) }
@@ -81,7 +85,7 @@ package enum ClusterFile {
         return cluster
     }
 
-    /// An address without a port, and without the brackets of IPv6. Nil if the text is none.
+    /// Parses an address without a port, and strips the brackets of IPv6. Returns nil if the text is not such an address.
     package static func host(_ text: String) -> String? {
         let host: String = text.hasPrefix("[") && text.hasSuffix("]") ? String(text.dropFirst().dropLast()) : text
         // A single colon separates a port. An IPv6 address has at least two colons.
@@ -158,7 +162,7 @@ package enum ClusterFile {
         return true
     }
 
-    /// Ascending. Nil without the field.
+    /// Reads a list of node names, and returns their sorted IDs. Nil if the field is absent.
     private static func list(_ field: String, _ fields: inout YAMLFields, _ nodes: [NodeDescription]) throws(ConfigurationProblem)
         -> [NodeID]?
     {
@@ -172,7 +176,7 @@ package enum ClusterFile {
         return ids.sorted()
     }
 
-    /// The nodes of a shard's replicas, witnesses included. Nil where it has one on every node.
+    /// The nodes of a shard's replicas, including witnesses. Nil means every node.
     private static func replicas(
         from fields: inout YAMLFields, nodes: [NodeDescription], leader: NodeID?, witnesses: [NodeID], usualReplicas: Int?,
         placed: [NodeID],

@@ -8,7 +8,8 @@ package struct ClusterMap: Codable, Hashable, Sendable {
     /// Describes a `decree apply` that has not finished.
     package var change: String?
 
-    /// The map begins with the file of any node. The files of others may differ on purpose, so this epoch changes no node.
+    /// The map's first epoch, which comes from any one node's file. Other nodes' files may differ on purpose, so this epoch changes no
+    /// node.
     package static let firstEpoch: Int = 1
     package static let conflict: ExitFailure = .configuration(
         "somebody else has changed the map meanwhile: see with decree apply --plan what your file would take back")

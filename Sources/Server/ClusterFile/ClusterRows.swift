@@ -13,15 +13,15 @@ import Yams
 package struct ClusterRows: Hashable, Sendable {
     package private(set) var values: [String: String]
 
-    /// The rows that name the others. Their order numbers the nodes and places the replicas.
+    /// The rows that list the names of the other rows. The order in these lists decides node numbers and replica placement.
     package static let lists = ["settings", "nodes", "shards"]
-    /// What `decree apply` adds to an operator's file: where it has put replicas, and which shards it has added for keys without one.
+    /// The rows that `decree apply` adds to an operator's file: where it placed replicas, and which shards it added for unowned keys.
     package static let remembered: [String] = ["settings/placed", "settings/added"]
     private static let localFields = ["tls", "users", "users-file"]
 
     package init(values: [String: String]) { self.values = values }
 
-    /// `ClusterFile.parse` has accepted the text.
+    /// Requires a text that `ClusterFile.parse` has accepted.
     package init(text: String) {
         values = [:]
         var settings: [(name: String, value: Yams.Node)] = []
@@ -31,7 +31,7 @@ package struct ClusterRows: Hashable, Sendable {
         set("settings", settings.sorted { $0.name < $1.name }.map { ($0.name, Self.portable($0.value, of: $0.name)) })
     }
 
-    /// As a cluster file.
+    /// The rows as the text of a cluster file.
     package var text: String {
         func lines(_ list: String, indent: String) -> String {
             names(list).map { "\(indent)\($0): \(values["\(list)/\($0)"] ?? "")\n" }.joined()
@@ -48,7 +48,7 @@ package struct ClusterRows: Hashable, Sendable {
         return text + lines.joined()
     }
 
-    /// `source` is the name that errors use.
+    /// Parses the rows into a cluster description. `source` is the name that errors use.
     package func cluster(source: String) throws(ExitFailure) -> ClusterDescription {
         let cluster: ClusterDescription
         do { cluster = try ClusterFile.parse(text, file: source) } catch { throw .configuration("\(source): \(error.text)") }
@@ -56,10 +56,10 @@ package struct ClusterRows: Hashable, Sendable {
         return cluster
     }
 
-    /// Each as `name: value`.
+    /// The shard's fields, each as `name: value`.
     package func fields(ofShard name: String) -> [String] { fields(ofRow: "shards/\(name)") }
 
-    /// A new shard comes behind the one named `after`. Nil deletes the row.
+    /// Sets a row, or deletes it if `value` is nil. A new shard is inserted after the one named `after`.
     package mutating func set(_ key: String, to value: String?, after: String? = nil) {
         let list = String(key.prefix { $0 != "/" })
         let name = String(key.drop { $0 != "/" }.dropFirst())
@@ -69,7 +69,7 @@ package struct ClusterRows: Hashable, Sendable {
         values[key] = value.flatMap { try? Yams.compose(yaml: $0) }.map(Self.line)
     }
 
-    /// Replaces the shard's fields of the `dropped` names, and those of the same names as the `new` ones.
+    /// Removes the shard's fields that are named in `dropped`, and adds the `new` ones, which replace fields of the same names.
     package mutating func change(shard: String, dropping dropped: [String] = [], adding new: [String] = []) {
         change(row: "shards/\(shard)", dropping: dropped, adding: new)
     }
@@ -78,7 +78,7 @@ package struct ClusterRows: Hashable, Sendable {
         change(row: "nodes/\(node)", dropping: ["drained"], adding: isDrained ? ["drained: true"] : [])
     }
 
-    /// The nodes whose line says `removed`, by their numbers.
+    /// The names of the nodes that are marked `removed`, by node ID.
     package var removedNodes: [NodeID: String] {
         let all: [(offset: Int, element: String)] = names("nodes").enumerated().filter { values["nodes/\($0.element)"] == "removed" }
         return Dictionary(uniqueKeysWithValues: all.map { (NodeID(rawValue: UInt16(clamping: $0.offset + 1)), $0.element) })
@@ -87,7 +87,7 @@ package struct ClusterRows: Hashable, Sendable {
     /// The rows that the lists name.
     package var listedKeys: [String] { Self.lists.flatMap { list in names(list).map { "\(list)/\($0)" } } }
 
-    /// The listed rows that are new, changed or gone.
+    /// The keys of the listed rows that were added, changed or removed.
     package func keys(changedSince former: ClusterRows) -> [String] {
         listedKeys.filter { values[$0] != former.values[$0] } + former.listedKeys.filter { values[$0] == nil }
     }
@@ -95,7 +95,7 @@ package struct ClusterRows: Hashable, Sendable {
     /// Applies the difference between `original` and `edited` to these rows.
     package func applyingEdits(from original: ClusterRows, to edited: ClusterRows) -> ClusterRows {
         var result = self
-        // An operator's own file lacks what the map remembers.
+        // An operator's own file lacks the `remembered` rows, so their absence is not an edit.
         for key in edited.keys(changedSince: original) where edited.values[key] != nil || !Self.remembered.contains(key) {
             result.values[key] = edited.values[key]
         }
@@ -135,11 +135,12 @@ package struct ClusterRows: Hashable, Sendable {
 
     private static func fields(_ node: Yams.Node?) -> [(name: String, value: Yams.Node)] {
         let all = (node?.mapping.flatMap(YAMLForms.pairs) ?? []).map { (name: $0.key.scalar?.string ?? "", value: $0.value) }
-        // Releases before 0.7.0 take any word for a delimiter. Their maps may have that row, and have to read back unchanged.
+        // Releases before 0.7.0 accept any word as a delimiter. Their maps may have that row, and must read back unchanged.
         return all.filter { !YAMLForms.isUnset($1, of: $0) || $0 == "family-delimiter" && $1.scalar?.string != "" }
     }
 
-    /// Releases before 0.5.0 read the map too. They know no fractions, and times only as `300ms`, `5s` or `2m`.
+    /// Converts a setting to a form that releases before 0.5.0 can read, since they read the map too. They accept no fractions, and times
+    /// only as `300ms`, `5s` or `2m`.
     private static func portable(_ value: Yams.Node, of setting: String) -> Yams.Node {
         var value: Yams.Node = value
         if setting == "limits" {
@@ -155,7 +156,7 @@ package struct ClusterRows: Hashable, Sendable {
         return value
     }
 
-    /// A block of YAML can't be empty, or hold every character.
+    /// Formats lines as a YAML block scalar. Falls back on a quoted string, since a block can't be empty or hold every character.
     private static func block(_ lines: [String]) -> String {
         guard !lines.isEmpty, lines.joined().utf8.allSatisfy({ 0x20...0x7E ~= $0 }) else {
             return quotedIfNeeded(lines.joined(separator: "\n") + "\n")

@@ -16,7 +16,7 @@ package struct ConfigurationProblem: Error, Hashable, Sendable, CustomStringConv
         line.map { "\(file):\($0): \(text)" } ?? "\(file): \(text)"
     }
 
-    /// A user's line in the wrong place becomes the name or the value of another field, which errors quote.
+    /// Redacts passwords and hashes. A misplaced `user` line becomes the name or value of another field, which errors quote.
     private static func withoutPasswords(_ text: String) -> String {
         text.replacing(/(\s[<>])\S+|(\s[#!])[0-9a-f]{64}/) { "\($0.1 ?? $0.2 ?? "")…" }
     }

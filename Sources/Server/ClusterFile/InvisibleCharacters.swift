@@ -1,4 +1,4 @@
-/// Finds characters that look like a blank or like nothing in an editor. They come from web pages, word processors and the tab key.
+/// Finds characters that an editor shows as a space or not at all. They come from web pages, word processors and the tab key.
 package struct InvisibleCharacters {
     private let lines: [Substring]
     private let file: String
@@ -23,7 +23,7 @@ package struct InvisibleCharacters {
         return problem
     }
 
-    /// The warnings for a valid text. Tabs and comments get none.
+    /// Warnings about invisible characters in a valid text. Tabs and comment lines are ignored.
     package var warnings: [ConfigurationProblem] {
         lines.indices.compactMap { index in
             let line = lines[index].replacing("\t", with: " ")

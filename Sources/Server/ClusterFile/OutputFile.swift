@@ -7,7 +7,7 @@ package struct OutputFile: ~Copyable {
 
     private var partPath: String { path + ".part" }
 
-    /// Overwrites a `.part` file that an earlier attempt has left. By default, only owner and group can read the file.
+    /// Creates `path.part`, and overwrites one that an earlier attempt left. By default, only owner and group can read the file.
     package init(_ path: String, mode: mode_t = 0o640) throws(ExitFailure) {
         self.path = path
         // An existing file would keep its permissions.
@@ -34,8 +34,8 @@ package struct OutputFile: ~Copyable {
         guard tryWrite(bytes, to: descriptor) else { throw failure("write", path) }
     }
 
-    /// Writes all bytes, or returns false with the cause in `errno`. It waits for a pipe or a terminal that is full, even if another
-    /// program has made that non-blocking.
+    /// Writes all bytes, or returns false with the cause in `errno`. It waits for a full pipe or terminal, even if another program made it
+    /// non-blocking.
     @discardableResult package static func tryWrite(_ bytes: [UInt8], to descriptor: Int32) -> Bool {
         var rest = bytes[...]
         while !rest.isEmpty {
@@ -57,7 +57,7 @@ package struct OutputFile: ~Copyable {
         try Self.syncDirectory(of: path)
     }
 
-    /// Finishes two files that belong together. Both are durable before either gets its name, and no sync lies between the two renames.
+    /// Finishes two files that belong together. Both are durable before either is renamed, and there is no sync between the two renames.
     package consuming func finish(before other: consuming OutputFile) throws(ExitFailure) {
         let files: [(descriptor: Int32, part: String, path: String)] = [
             (descriptor, partPath, path), (other.descriptor, other.partPath, other.path),
@@ -68,8 +68,7 @@ package struct OutputFile: ~Copyable {
         try Self.syncDirectory(of: other.path)
     }
 
-    /// Makes a directory and those above it, as far as they are missing. The new names are durable on return. `mode` is that of the
-    /// directory itself: those above it follow the umask.
+    /// Creates a directory and any missing parents, durably. `mode` applies to the directory itself, and the parents follow the umask.
     package static func makeDirectories(_ path: String, mode: mode_t = 0o750) throws(ExitFailure) {
         let names = path.split(separator: "/")
         for name in names {
@@ -81,7 +80,8 @@ package struct OutputFile: ~Copyable {
         }
     }
 
-    /// Makes the name of a new directory durable. A parent that this user may not read can't be synced.
+    /// Syncs the parent of a new directory, so that its name is durable. Skips a parent that this user can't read, since it can't be
+    /// synced.
     package static func syncName(ofDirectory path: String) throws(ExitFailure) {
         if access(path + "/..", R_OK) == 0 { try syncDirectory(of: path + "/../") }
     }

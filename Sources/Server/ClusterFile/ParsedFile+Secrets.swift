@@ -1,14 +1,14 @@
 import DecreeEncryption
 import DecreeSharding
 
-/// The passwords and hashes that stand in a cluster file.
+/// The passwords and hashes in a cluster file.
 extension ParsedFile {
     /// Whether the file has a password, or the hash of one.
     package var hasSecrets: Bool { hasPlainPasswords || ruleWords.contains { "#!".contains($0.first ?? " ") && $0.count == 65 } }
 
     var hasPlainPasswords: Bool { ruleWords.contains { "><".contains($0.first ?? " ") && $0.count > 1 } }
 
-    /// Returns a file for clients, with these rows. If it would show a password, it has the hash instead, and no comments.
+    /// Returns the file's text with these rows, for showing to clients. If it has passwords, they are hashed and the comments are dropped.
     package func publicText(with rows: ClusterRows) -> String {
         guard hasPlainPasswords else { return rows == self.rows ? text : rows.text(withAccessOf: text) }
         return rows.text(withAccessOf: text, users: hashedUsers?.map { $0.joined(separator: " ") })
@@ -37,7 +37,7 @@ extension ParsedFile {
         }
     }
 
-    /// The words that may be rules. A line that is commented out still has its password.
+    /// The words that may be ACL rules. Comments are included, since a commented-out line still reveals its password.
     private var ruleWords: [Substring] {
         let lines: [Substring] = (text + "\n" + (usersText ?? "")).split(whereSeparator: \.isNewline)
         return lines.flatMap { line in line.split { $0 == " " || $0 == "\t" }.drop { !$0.lowercased().hasSuffix("user") } }

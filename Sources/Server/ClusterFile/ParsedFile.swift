@@ -20,7 +20,7 @@ package struct ParsedFile: Sendable {
         try self.init(text: text, name: path)
     }
 
-    /// The file with other rows. It keeps its comments and its form, as long as each row that changes has one line.
+    /// Returns the file with the `new` rows. Its comments and formatting are kept, provided that each changed row is on one line.
     package func with(_ new: ClusterRows, name: String) throws(ExitFailure) -> ParsedFile {
         guard new != rows else { return self }
         var lines: [String] = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map(String.init)
@@ -49,9 +49,9 @@ package struct ParsedFile: Sendable {
 
     /// Replaces the file at `path`, and keeps the old one as `.former`.
     package func store(at given: String) throws(ExitFailure) {
-        // A symbolic link stays one.
+        // Replace a symbolic link's target, and not the link.
         let path: String = URL(fileURLWithPath: given).resolvingSymlinksInPath().path
-        // The former file's permissions may be meant for hashes, and not for the passwords themselves.
+        // The old file's permissions may be too open for plain passwords, if it had only hashes.
         var former = stat()
         let keepsMode: Bool = stat(path, &former) == 0 && (!hasPlainPasswords || (try? ParsedFile(path: path))?.hasPlainPasswords == true)
         let file = try OutputFile(path, mode: keepsMode ? former.st_mode & 0o777 : 0o600)

@@ -1,4 +1,4 @@
-/// Reads the sizes and times of cluster files and options: a number that may have a fraction, and a unit.
+/// Parses the sizes and durations in cluster files and options: a number that may have a fraction, and a unit.
 package enum Quantity {
     /// The raw value is in nanoseconds.
     package enum TimeUnit: Int, CaseIterable, Sendable {
@@ -9,7 +9,7 @@ package enum Quantity {
         case hours = 3_600_000_000_000
         case days = 86_400_000_000_000
 
-        /// The names have only lower case: `1M` may be meant as a month.
+        /// The unit's names. They are lower case only, since `1M` could mean a month.
         fileprivate var names: [Substring] {
             switch self {
             case .microseconds: ["us", "µs"]
@@ -35,7 +35,7 @@ package enum Quantity {
     /// Within these limits, no product or sum overflows.
     private static let (digitsMax, termsMax): (Int, Int) = (22, 6)
 
-    /// Returns the bytes of a size, rounded up, and at most `Int.max`. Nil if the text is no size.
+    /// Parses a size into bytes, rounded up and clamped to `Int.max`. Returns nil if the text is not a size.
     ///
     /// The units are those of Redis and Kubernetes, in any case: `1k` is 1,000 bytes, and `1kb`, `1Ki` and `1KiB` are 1,024.
     package static func byteCount(_ text: String) -> Int? {
@@ -45,8 +45,8 @@ package enum Quantity {
         return Int(clamping: terms[0].multiplied(by: factor))
     }
 
-    /// Returns a time such as `1.5s`, `10 min` or `1h30m` as a count of `unit`, rounded up, and at most `Int.max`. Nil if the text is no time.
-    /// With `defaultUnit`, a number alone is one too.
+    /// Parses a duration such as `1.5s`, `10 min` or `1h30m` into a count of `unit`, rounded up and clamped to `Int.max`. Returns nil if
+    /// the text is not a duration. With `defaultUnit`, a bare number is accepted too.
     package static func time(_ text: String, in unit: TimeUnit, defaultUnit: TimeUnit? = nil) -> Int? {
         guard let terms = terms(of: text) else { return nil }
         var nanoseconds: Int128 = 0

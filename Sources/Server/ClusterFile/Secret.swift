@@ -1,14 +1,14 @@
 import Glibc
 
-/// Reads a password from a variable or a file. No error shows it.
+/// Reads a password from an environment variable or a file. Errors never show the password.
 package enum Secret {
-    /// The password of a single node, and the one with which commands log in.
+    /// The variable with the password of a single node, and with which commands log in.
     package static let passwordVariable: String = "DECREE_PASSWORD"
     /// The users of a cluster that has only that password.
     package static let users = "user default on password-env=\(passwordVariable) ~* &* +@all\n"
     package static let usersField = "users: |\n  " + users
 
-    /// The variable `name`, or else the file that `name_FILE` names. Nil if both are unset or empty.
+    /// Returns the value of the variable `name`, or else the content of the file that `name_FILE` names. Nil if both are unset or empty.
     package static func inEnvironment(_ name: String) throws(ExitFailure) -> String? {
         if let bytes = value(of: name) {
             guard let text = String(validatingCString: bytes) else { throw .configuration("\(name) is not UTF-8: choose another password") }
@@ -18,12 +18,12 @@ package enum Secret {
         do throws(ExitFailure) { return try inFile(path, writtenAs: path) } catch { throw .configuration("\(name)_FILE: \(error)") }
     }
 
-    /// The file that stands in for the variable `name`.
+    /// The path in the variable `name_FILE`.
     package static func path(for name: String) -> String? { value(of: name + "_FILE").map { String(cString: $0) } }
 
-    /// Line ends and a byte order mark do not belong to the password. Blanks do.
+    /// Reads a password from a file. Line ends and a byte order mark are stripped, but spaces are kept.
     package static func inFile(_ path: String, writtenAs name: String) throws(ExitFailure) -> String {
-        // The operator may have written the password in the place of its file.
+        // Do not quote the name: the operator may have written the password itself instead of a path.
         guard name.hasPrefix("/") || access(path, F_OK) == 0 else {
             throw .configuration("the password's file can't be read: \(String(cString: strerror(errno))); write its path")
         }

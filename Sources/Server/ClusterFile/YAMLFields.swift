@@ -28,10 +28,10 @@ struct YAMLFields {
 
     var file: String { source.file }
 
-    /// Whether the field is there, and has no fields of its own.
+    /// Whether the field is present, and is a scalar.
     func isText(_ field: String) -> Bool { pairs.contains { $0.name == field && $0.value.scalar != nil } }
 
-    /// Whether the field is there without a value, or with `null`.
+    /// Whether the field is present, but empty or `null`.
     func isNull(_ field: String) -> Bool { pairs.contains { $0.name == field && YAMLForms.isNull($0.value) } }
 
     /// How the field's text is written: plain, in quotes, or as a block.
@@ -101,7 +101,7 @@ struct YAMLFields {
         return path.isEmpty ? problem("'\(field)' is missing") : problem("has no '\(field)'; add it")
     }
 
-    /// Guesses whether a name is a typing error for another: both have about the same length, and nearly the same letters.
+    /// Guesses whether one name is a typo of the other: both have about the same length, and nearly the same letters.
     private func isNear(_ one: String, _ other: String) -> Bool {
         abs(one.count - other.count) <= 1 && Set(one).symmetricDifference(Set(other)).count <= 2
     }

@@ -1,17 +1,17 @@
 import Yams
 
-/// The forms that templates write: merge keys, and values that stand for a field that is left out.
+/// Normalizes the YAML that templates produce: merge keys, and values that mean an absent field.
 ///
-/// The parser and `ClusterRows` both read through this type. So the map has none of these forms, which earlier releases refuse.
+/// The parser and `ClusterRows` both read through this type. So the map never contains these forms, which earlier releases refuse.
 enum YAMLForms {
     typealias Pair = (key: Yams.Node, value: Yams.Node)
 
-    /// Merges can nest, so a short file could otherwise stand for billions of fields.
+    /// Limits merges. They can nest, so a short file could otherwise expand to billions of fields.
     static let mergedMappingsMax = 64
 
     static let negations: Set<String> = ["false", "no", "off", "none"]
-    /// No value turns these off. An empty one is more likely an unfilled template. And earlier releases took `false` for a path, so an
-    /// upgrade would drop the protection.
+    /// Security fields, for which no value means "unset". An empty value is more likely an unfilled template. Earlier releases also treated
+    /// `false` as a path, so an upgrade would drop the protection.
     private static let protections: Set<String> = ["tls", "users", "users-file"]
     /// In these fields any word is a value. A node may be named `no`, for example.
     private static let names: Set<String> = ["cluster", "datacenter", "keys", "leader", "from", "into"]

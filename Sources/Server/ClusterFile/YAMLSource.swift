@@ -9,7 +9,7 @@ final class YAMLSource {
 
     func note(_ path: String, line: Int?) { lines[path] = line }
 
-    /// A problem with the field at `path`. It names the line of that field, or else of the nearest field around it.
+    /// A problem with the field at `path`. It names the line of that field, or else of the nearest enclosing field.
     func problem(at path: String, _ text: String) -> ConfigurationProblem {
         var prefix = Substring(path)
         while lines[String(prefix)] == nil, let dot = prefix.lastIndex(of: ".") { prefix = prefix[..<dot] }

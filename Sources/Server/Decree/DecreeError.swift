@@ -2,19 +2,19 @@ import DecreeClusterFile
 import DecreeCommands
 import DecreeReplica
 
-/// Why a node could not be opened, or why a command has no answer. What to do about it depends on its kind.
+/// Why a node could not be opened, or why a command failed. `kind` says what to do about it.
 public struct DecreeError: Error, Hashable, Sendable, CustomStringConvertible {
     public enum Kind: Hashable, Sendable {
-        /// Nothing has happened, and the same request would fail again: correct it.
+        /// The request had no effect, and would fail again: correct it.
         case refused
-        /// Nothing has happened: try again.
+        /// The request had no effect: try again.
         case unavailable
         /// The write may have happened, or may still happen: read before you write again.
         case indeterminate
     }
 
     public let kind: Kind
-    /// One line.
+    /// A one-line message.
     public let description: String
 
     init(_ kind: Kind, _ description: String) {
@@ -24,7 +24,7 @@ public struct DecreeError: Error, Hashable, Sendable, CustomStringConvertible {
 
     init(_ failure: ExitFailure) { self.init(failure.isUnavailable ? .unavailable : .refused, failure.description) }
 
-    /// From the error that a Redis client would get.
+    /// Converts the text of a Redis error reply.
     init(reply text: String) {
         switch text.prefix(while: { $0 != " " }) {
         case "INDETERMINATE": self.init(.indeterminate, text)

@@ -8,16 +8,16 @@ public import ServiceLifecycle
 ///     let node = try await DecreeNode(clusterFile: "cluster.yaml", name: "dc1", directory: "data")
 ///     try await node.store.set("greeting", to: "hello")
 ///
-/// Give it to a `ServiceGroup`, or to a server that has one, such as Hummingbird's `Application`. It also serves Redis clients and the other nodes at
-/// the addresses in the cluster file, exactly as `decree serve` does.
+/// Add it to a `ServiceGroup`, or to a server that has one, such as Hummingbird's `Application`. It also serves Redis clients and the other
+/// nodes at the addresses in the cluster file, exactly as `decree serve` does.
 ///
-/// If the disk fails, the node ends the whole process: nothing may be assumed about its files before they have been read again.
+/// If the disk fails, the node terminates the whole process, since nothing may be assumed about its files until they are read again.
 public struct DecreeNode: Service {
     /// Reads and writes the keys of the whole cluster.
     public let store: DecreeStore
     private let node: RunningNode
 
-    /// Opens the node's files and ports. From then on it takes part in its cluster, until `run` or `stop` has ended.
+    /// Opens the node's files and ports. The node takes part in its cluster from then on, until `run` or `stop` returns.
     ///
     /// - Parameters:
     ///   - clusterFile: The path of the cluster file, which is the same for every node.
@@ -38,9 +38,9 @@ public struct DecreeNode: Service {
         }
     }
 
-    /// Returns after a graceful shutdown, or after its task has been cancelled: once the node has stopped.
+    /// Waits for a graceful shutdown or for the task's cancellation, then stops the node and returns.
     public func run() async throws {
-        // It throws if the task is cancelled, which is a reason to stop as well.
+        // This throws if the task is cancelled, which should stop the node too.
         try? await gracefulShutdown()
         await stop()
     }

@@ -7,7 +7,7 @@ public enum DecreeReply: Hashable, Sendable {
     /// A value, or a status such as `OK`.
     case bytes([UInt8])
     case array([DecreeReply])
-    /// Only within an array that a script has returned. Any other error is thrown.
+    /// An error inside an array that a script returned. Any other error is thrown.
     case error(String)
 
     /// The reply as text, or nil unless it is `bytes`. Bytes that are not UTF-8 are replaced.
@@ -15,7 +15,7 @@ public enum DecreeReply: Hashable, Sendable {
 }
 
 extension DecreeReply {
-    /// Takes the first reply from `rest`; nil if it has none.
+    /// Parses and consumes the first reply in `rest`. Returns nil if there is none.
     init?(takenFrom rest: inout UnsafeRawBufferPointer) {
         guard let (line, end) = try? ReplyLine.first(in: rest, itemsMax: .max) else { return nil }
         rest = UnsafeRawBufferPointer(rebasing: rest[end...])

@@ -4,13 +4,14 @@ import DecreeReplica
 import DecreeShardState
 import DecreeSharding
 
-/// The keys and values of a cluster, for the program that runs one of its nodes. Any key can be asked for, wherever its shard is led.
+/// The keys and values of a cluster, for the program that runs one of its nodes. It serves any key, whichever node leads the key's shard.
 ///
-/// Reads are linearizable: they see every write that has been answered before. A write has an answer once a majority of the replicas holds it on disk.
+/// Reads are linearizable: they see every write that was acknowledged before. A write is acknowledged once a majority of the replicas has
+/// it on disk.
 ///
-/// A cancelled task gets a `DecreeError` at once. It is `indeterminate` if a write was already on its way.
+/// A cancelled task gets a `DecreeError` immediately. It is `indeterminate` if a write was already in flight.
 public struct DecreeStore: Sendable {
-    /// How often `transaction` tries again before it gives up.
+    /// The maximum number of attempts of a `transaction`.
     private static let attemptsMax = 100
     private static let pauseMax = Duration.milliseconds(500)
 
@@ -37,18 +38,18 @@ public struct DecreeStore: Sendable {
         _ = try await execute(.mutation(write.mutation(of: bytes(of: key, value: value))))
     }
 
-    /// Sets a key to a text. With `expiresIn` it is deleted after that time, and otherwise it lives until it is deleted.
+    /// Sets a key to a string. With `expiresIn` it is deleted after that time, and otherwise it lives until it is deleted.
     public func set(_ key: String, to value: String, expiresIn: Duration? = nil) async throws(DecreeError) {
         try await set(key, to: value.utf8, expiresIn: expiresIn)
     }
 
-    /// Deletes a key. Returns whether there was one.
+    /// Deletes a key. Returns whether it existed.
     @discardableResult
     public func delete(_ key: String) async throws(DecreeError) -> Bool {
         try await execute(.mutation(.write(DeleteKeys(keys: [bytes(of: key)])))) == .integer(1)
     }
 
-    /// Carries out any Redis command on keys, also a script or a command that blocks. Its words may be any bytes.
+    /// Runs any Redis command on keys, including scripts and blocking commands. Its arguments may be any bytes.
     @discardableResult
     public func send(_ command: [[UInt8]]) async throws(DecreeError) -> DecreeReply {
         guard case .value(let written?) = try Self.outcome(of: await node.execute(words: command)) else { throw Self.unexpected }
@@ -61,7 +62,7 @@ public struct DecreeStore: Sendable {
         return reply
     }
 
-    /// Carries out a command whose words are text, as in `send("ZADD", "scores", "7", "alice")`.
+    /// Runs a command whose arguments are strings, as in `send("ZADD", "scores", "7", "alice")`.
     @discardableResult
     public func send(_ command: String...) async throws(DecreeError) -> DecreeReply { try await send(command.map { Array($0.utf8) }) }
 
@@ -72,8 +73,8 @@ public struct DecreeStore: Sendable {
     ///         transaction.set("visits", to: "\(count + 1)")
     ///     }
     ///
-    /// Its writes happen atomically after `body` has returned, or not at all. If another client has changed a key that `body` has read, `body` runs again, so
-    /// it should have no other side effects. That also holds if `body` throws: it may have seen values that never existed together.
+    /// The writes happen atomically after `body` returns, or not at all. If another client changed a key that `body` read, `body` runs
+    /// again, so it should have no other side effects. That happens even if `body` threw, since it may have seen an inconsistent state.
     public nonisolated(nonsending) func transaction<Result>(
         _ body: (inout DecreeTransaction) async throws -> Result
     ) async throws -> Result {
@@ -85,7 +86,7 @@ public struct DecreeStore: Sendable {
                 guard !Task.isCancelled, try await !transaction.hasReadOneState() else { throw error }
             }
             if let result, try await transaction.commit() { return result }
-            // Without a random pause, the same transactions would meet again.
+            // Back off for a random time, or the same transactions would conflict again.
             do { try await Task.sleep(for: pause * Double.random(in: 0...1)) } catch {
                 throw DecreeError(.cancelled(mayHaveWritten: false))
             }
@@ -94,7 +95,7 @@ public struct DecreeStore: Sendable {
         throw DecreeError(.unavailable, "others have changed the keys of this transaction \(Self.attemptsMax) times: nothing has happened")
     }
 
-    /// The command's outcome, which is never a failure.
+    /// Runs a command and returns its outcome. A failure is thrown.
     func execute(_ command: Command) async throws(DecreeError) -> Outcome { try Self.outcome(of: await node.execute(command)) }
 
     private static func outcome(of reply: ServiceReply) throws(DecreeError) -> Outcome {
@@ -105,7 +106,7 @@ public struct DecreeStore: Sendable {
         }
     }
 
-    /// Refuses a key, and a value for it, that the cluster file does not allow.
+    /// Returns the key's bytes. Throws if the key or the value exceeds the cluster's size limits.
     func bytes(of key: String, value: [UInt8] = []) throws(DecreeError) -> [UInt8] { try checked(Array(key.utf8), value: value) }
 
     func checked(_ key: [UInt8], value: [UInt8]) throws(DecreeError) -> [UInt8] {
@@ -118,7 +119,7 @@ public struct DecreeStore: Sendable {
         return key
     }
 
-    /// The answer is of another kind than the command's. It may come from another node.
+    /// The error for an answer whose kind does not match the command. Such an answer may come from another node.
     static let unexpected = DecreeError(.indeterminate, "the answer does not belong to the command")
 }
 
@@ -128,7 +129,7 @@ extension TimeToLive {
             self = .unlimited
             return
         }
-        // What is longer than many million years never ends.
+        // Clamp the duration: one of many million years never ends anyway.
         let (seconds, attoseconds) = duration.components
         self = .milliseconds(min(max(seconds, -1), 1 << 50) * 1000 + attoseconds / 1_000_000_000_000_000)
     }

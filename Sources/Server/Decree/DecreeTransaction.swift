@@ -2,7 +2,7 @@ import DecreeCommands
 import DecreeGateway
 import DecreeShardState
 
-/// What one transaction has read so far, and what it is going to write. `DecreeStore.transaction` makes it.
+/// The reads and pending writes of one transaction. `DecreeStore.transaction` creates it.
 public struct DecreeTransaction: Sendable {
     struct Write {
         /// Nil deletes the key.
@@ -16,15 +16,15 @@ public struct DecreeTransaction: Sendable {
     }
 
     private let store: DecreeStore
-    /// Each key that has been read, and the slot that wrote it. Keys are bytes, since Swift takes two spellings of "é" for one string.
+    /// Each key that was read, with the slot of its last write. Keys are bytes, since Swift treats two encodings of "é" as equal strings.
     private var read: [[UInt8]: WatchedKey] = [:]
     private var writes: [[UInt8]: Write] = [:]
-    /// Two reads of one key have differed. The transaction has to fail, also if the key is absent again by then.
+    /// Whether two reads of one key differed. The transaction must then fail, even if the key is absent again at the commit.
     private var hasSeenChange = false
 
     init(_ store: DecreeStore) { self.store = store }
 
-    /// The value of a key, or nil if there is no such key. It is what the transaction itself has set, if it has.
+    /// The value of a key, or nil if there is no such key. It sees the transaction's own writes.
     public mutating func get(_ key: String) async throws(DecreeError) -> [UInt8]? {
         if let write = writes[Array(key.utf8)] { return write.value }
         let bytes = try store.bytes(of: key)
@@ -51,7 +51,7 @@ public struct DecreeTransaction: Sendable {
         writes[Array(key.utf8)] = Write(value: Array(value), timeToLive: TimeToLive(expiresIn))
     }
 
-    /// Sets a key to a text at the end of the transaction. With `expiresIn` it is deleted after that time.
+    /// Sets a key to a string at the end of the transaction. With `expiresIn` it is deleted after that time.
     public mutating func set(_ key: String, to value: String, expiresIn: Duration? = nil) {
         set(key, to: value.utf8, expiresIn: expiresIn)
     }

@@ -1,12 +1,12 @@
 import DecreePaxos
 
-/// A JSON object whose first field is a checksum of the text behind it. Line ends do not count. A text without that field passes, since
-/// releases before 0.5.0 write none.
+/// A JSON object whose first field is a checksum of the text after it, ignoring line ends. A text without that field counts as intact,
+/// since releases before 0.5.0 do not write it.
 package enum CheckedJSON {
-    /// The beginnings of an object on many lines, and on one.
+    /// How such an object begins, when pretty-printed and when compact.
     private static let openings = ["{\n  \"checksum\" : \"", "{\"checksum\":\""]
 
-    /// `object` has at least one field.
+    /// Inserts the checksum field. `object` must have at least one field.
     package static func adding(to object: String) -> String {
         let rest = "\"," + object.dropFirst()
         return openings[object.hasPrefix("{\n") ? 0 : 1] + checksum(withoutLineEnds(rest.utf8)) + rest

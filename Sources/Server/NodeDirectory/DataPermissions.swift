@@ -1,19 +1,19 @@
 import DecreeStorage
 import Glibc
 
-/// Takes the permissions of other users from existing data. New files have none, but an earlier release or a copy may have left some.
+/// Removes other users' permissions from existing data. New files grant none, but an earlier release or a copy may have left some.
 ///
 /// It opens no file, so SQLite keeps its locks. A failure is only a warning, since some volumes have no permissions.
 package enum DataPermissions {
-    /// Deeper than any layout of ours. It ends a cycle of symbolic links.
+    /// The recursion limit, which ends a cycle of symbolic links. It is deeper than any of our layouts.
     private static let depthMax: Int = 6
 
-    /// Leaves these entries of the directory, and all that they contain, to owner and group. Returns a warning for the first failure.
+    /// Restricts these entries of the directory to owner and group, recursively. Returns a warning for the first failure.
     package static func restrict(_ names: [String], in directory: String) -> String? {
         names.flatMap { tree(at: "\(directory)/\($0)", depth: depthMax) }.compactMap(restrict).first
     }
 
-    /// Leaves one file or directory to owner and group, unless it is shared as `/tmp` is. Returns a warning if that fails.
+    /// Restricts one file or directory to owner and group, unless it has the sticky bit, like `/tmp`. Returns a warning if that fails.
     package static func restrict(_ path: String) -> String? {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & 0o007 != 0, status.st_mode & S_ISVTX == 0,

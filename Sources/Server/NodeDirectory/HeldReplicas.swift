@@ -4,8 +4,8 @@ package import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// The folder `DIR/cluster.map/held`. It has an empty file for each shard whose replica here has been a member of its group. So a replica
-/// that has lost its whole directory is not taken for a new one.
+/// The folder `DIR/cluster.map/held`. It has an empty file for each shard whose local replica has been a member of its group. So a replica
+/// that lost its whole directory is not mistaken for a new one.
 package struct HeldReplicas: Sendable {
     private let directory: String
     private let files: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
@@ -17,10 +17,10 @@ package struct HeldReplicas: Sendable {
 
     package func contains(_ shard: String) -> Bool { FileLookup.mayExist("\(folder)/\(shard)") }
 
-    /// Throws if `lost` can't know which shards are held.
+    /// Throws if the folder can't be read, since `lost` would then be unreliable.
     package func checkIsReadable() throws(StorageError) { _ = try FileLookup.names(in: folder) }
 
-    /// The held shards that have no replica, ascending. A directory from before release 0.5.0 has only its copy of the map to tell.
+    /// The held shards whose replica is missing, sorted. For a directory from before release 0.5.0, it falls back on the copy of the map.
     package func lost(by nodeName: String?) -> [String] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? placedShards(at: nodeName)
         return names.filter { !$0.contains(".") && !ReplicaPaths.isReplica("\(directory)/\($0)") }.sorted()
@@ -43,13 +43,13 @@ package struct HeldReplicas: Sendable {
         try files.syncDirectory(folder)
     }
 
-    /// Says that a shard's directory is gone, and what to do.
+    /// The message for a shard whose directory is gone, with advice.
     package func problem(_ name: String, in cluster: ClusterDescription?) -> String {
         let cause = "\(directory)/\(name) is missing or empty, and has held a replica: mount it, or put it back. If it is lost, "
         guard let cluster, let shard = cluster.shards.first(where: { $0.name == name }), cluster.nodes(of: shard).count == 1 else {
             return cause + "start the node, and run decree replace --endpoint HOST:PORT --node NAME"
         }
-        // An empty replica would not know which keys the shard has given away, or got.
+        // An empty replica would not know which keys the shard gave away or received.
         let hasMovedKeys = cluster.history.stretches.contains { $0.holders.count > 1 && $0.holders.contains(shard.id) }
         return cause + StorageError.rescueAdvice(forReplica: "\(directory)/\(name)")
             + (hasMovedKeys ? "" : " (to begin the shard again without its keys, delete \(folder)/\(name) instead)")

@@ -9,7 +9,7 @@ package struct MapCopy: Codable, Hashable, Sendable {
     package var map: ClusterMap
     /// The node's cluster file when it adopted the map. Any later difference is an operator's edit.
     package var file: ClusterRows
-    /// True if a recovery has made this map.
+    /// True if a recovery made this map.
     package var isRecovered: Bool?
 
     package init(map: ClusterMap, file: ClusterRows, isRecovered: Bool? = nil) {
@@ -18,7 +18,7 @@ package struct MapCopy: Codable, Hashable, Sendable {
 
     package static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/copy.json" }
 
-    /// Nil if the node has none.
+    /// Reads the node's copy. Returns nil if it has none.
     package static func read(_ directory: String) throws(ExitFailure) -> MapCopy? {
         let path = path(directory)
         guard FileLookup.mayExist(path) else { return nil }

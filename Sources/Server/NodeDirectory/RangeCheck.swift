@@ -6,7 +6,8 @@ import DecreeShardState
 package import DecreeSharding
 package import DecreeStorage
 
-/// Compares a cluster file's ranges with the shards' stored keys, so that no file hides an acknowledged key (docs/internals/moving-keys.md, "A shard's range").
+/// Compares a cluster file's ranges with the shards' stored keys, so that no file hides an acknowledged key
+/// (docs/internals/moving-keys.md, "A shard's range").
 package struct RangeCheck {
     private let cluster: ClusterDescription
     /// The shards that belong on this node. The value is nil for a shard without files.
@@ -19,7 +20,8 @@ package struct RangeCheck {
         stretches = cluster.history.stretches
     }
 
-    /// Throws if the file does not fit. Returns warnings for keys that an earlier release has hidden already, where no other file would show all keys.
+    /// Throws if the file contradicts the stored keys. Only warns about keys that an earlier release already hid, if no other file would
+    /// make all keys visible.
     package func run() throws(StorageError) -> [String] {
         var warnings: [String] = []
         for shard in cluster.shards {
@@ -31,7 +33,8 @@ package struct RangeCheck {
         return warnings
     }
 
-    /// For a new cluster. A node of a running one may have an older map, and learns of the other shards later.
+    /// Throws if a shard has handed keys over to a shard that the file lacks. Only for a new cluster: a node of a running one may have an
+    /// older map, and learns of the other shards later.
     package func requireAllReceivers() throws(StorageError) {
         for shard in cluster.shards {
             guard let keys = (shards[shard.id] ?? nil)?.keyTransfers.rangeAlreadyHandedOver(of: shard) else { continue }
@@ -73,7 +76,7 @@ package struct RangeCheck {
         }
     }
 
-    /// A file that says nothing of a merge may be older than it.
+    /// Checks a merge against the file. A file that does not mention the merge is accepted, since it may be older.
     private func contradiction(ofMerge shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
         guard let merge = transfers.merge, merge.hasLeft, let target = shard.target else { return nil }
         guard merge.link != .mergeInto(target.rawValue) || merge.keys != KeyBounds(shard.keys) else { return nil }
@@ -120,7 +123,7 @@ package struct RangeCheck {
         throw StorageError(.foreign, "\(fact): remove its from: in the cluster file")
     }
 
-    /// Whether no boundary between the two would show all their keys, as far as this node can tell.
+    /// Whether the two shards' keys may interleave, so that no boundary would make all of them visible, as far as this node can tell.
     private func mayShareKeys(
         _ shard: ShardDescription, _ stored: StoredKeyLookup, with owner: ShardDescription?, in ranges: [KeyBounds]
     ) throws(StorageError) -> Bool {
@@ -131,7 +134,7 @@ package struct RangeCheck {
         return try lower.anyTableKey(in: [KeyBounds(lower: first, upper: nil)]) != nil
     }
 
-    /// False also if the shard is not here.
+    /// Whether the shard has no keys in these ranges. False if the shard is not on this node.
     private func hasNoKeys(_ id: ShardID?, in ranges: [KeyBounds]) throws(StorageError) -> Bool {
         guard let id, let files = shards[id] else { return false }
         return try files?.anyTableKey(in: ranges) == nil

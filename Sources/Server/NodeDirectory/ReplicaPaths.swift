@@ -6,11 +6,11 @@ import Foundation
 
 /// Finds the replicas in a node's directory.
 package enum ReplicaPaths {
-    /// One level deeper than the shards, so that no program or script takes the map for one of them.
+    /// The map's replica. It is one level deeper than the shards, so that no program or script mistakes it for one of them.
     package static let mapFolder = ClusterDescription.mapName + "/replica"
 
     package static let setAsidePrefix = "set-aside."
-    /// The folder with the new replicas of a recovery, until they have taken the place of the former ones.
+    /// The folder that holds a recovery's new replicas, until they have replaced the old ones.
     package static let decidedRecovery = "recovery.ready"
 
     /// Whether the directory may have replicas from both before and after a recovery.
@@ -22,7 +22,7 @@ package enum ReplicaPaths {
         return names.filter { $0.hasPrefix(setAsidePrefix) }.sorted().map { "\(directory)/\($0)" }
     }
 
-    /// Ascending. This includes replicas that have lost their ledger.
+    /// The paths of all replicas, sorted. This includes replicas that lost their ledger.
     package static func all(in directory: String) throws(ExitFailure) -> [String] {
         let names: [String]
         do { names = try FileLookup.names(in: directory) } catch { throw ExitFailure(error) }
@@ -45,14 +45,16 @@ package enum ReplicaPaths {
 
     package static func hasLedger(_ directory: String) -> Bool { access(directory + "/ledger.sqlite", F_OK) == 0 && isReplica(directory) }
 
-    /// A folder that can't be read counts as a replica. Opening it reports the error, and nothing takes its place.
+    /// Whether the folder holds a replica. An unreadable folder counts as one, so that opening it reports the error, and nothing replaces
+    /// it.
     package static func isReplica(_ directory: String) -> Bool { (try? hasReplicaFiles(directory)) ?? true }
 
     private static func hasReplicaFiles(_ directory: String) throws -> Bool {
         let names = try FileLookup.names(in: directory)
         if names.contains("ledger.sqlite-end") { return true }
         let files = names.filter { $0 == "ledger.sqlite" || $0.hasPrefix("table-") && $0.hasSuffix(".sqlite") }
-        // The sqlite3 shell leaves an empty file wherever it is sent. A replica whose files were emptied still has its snapshots or a `-wal`.
+        // Ignore empty files, which the sqlite3 shell creates at any path that it is given. A replica whose files were emptied still has
+        // its snapshots or a `-wal`.
         return files.contains { name in
             var status = stat()
             return stat("\(directory)/\(name)", &status) != 0 || status.st_size > 0

@@ -2,10 +2,10 @@ package import DecreeClusterFile
 import DecreeSharding
 import DecreeStorage
 
-/// The file `DIR/USERS-VERSION`, with the number of changes that commands have made to the users.
+/// The file `DIR/USERS-VERSION`, which counts the changes that commands made to the users.
 ///
-/// It lies outside `cluster.map`, so it shows that this folder is lost or older. A node without peers would then let in deleted users, and
-/// accept former passwords.
+/// It is outside `cluster.map`, so it reveals when that folder is lost or outdated. A node without peers would otherwise let in deleted
+/// users, and accept old passwords.
 package struct UsersVersion: Sendable {
     private let directory: String
 
@@ -13,10 +13,10 @@ package struct UsersVersion: Sendable {
 
     package init(in directory: String) { self.directory = directory }
 
-    /// The changes have to be durable in `cluster.map`.
+    /// Records the version. The changes must already be durable in `cluster.map`.
     package func record(_ version: Int) throws(ExitFailure) { try OutputFile.write("\(version)\n", to: path) }
 
-    /// Throws if the node has known more changes than `version`. A file without a number shows nothing.
+    /// Throws if the recorded version is above `version`. A file without a number is ignored.
     package func requireReached(by version: Int) throws(ExitFailure) {
         guard FileLookup.mayExist(path), let recorded = (try? FileText.read(path)).flatMap({ Int($0.dropLast()) }), recorded > version
         else { return }

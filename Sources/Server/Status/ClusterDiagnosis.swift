@@ -1,8 +1,8 @@
 import DecreeSharding
 
-/// What is wrong with a cluster. A cause is said once, however many shards it concerns.
+/// Finds what is wrong with a cluster. Each cause is reported once, however many shards it affects.
 package struct ClusterDiagnosis {
-    /// What one replica or shard shows. Equal ones have the same cause.
+    /// A symptom of one replica or shard. Equal symptoms have the same cause.
     private enum Symptom: Hashable {
         case bootstrapping(awaited: [String])
         case cannotBegin(String)
@@ -23,7 +23,7 @@ package struct ClusterDiagnosis {
         case stoppedByDamage(node: Int, reason: String)
         case noTable
         case unknownRange
-        /// `stage` is what the source's leader says of the move.
+        /// `stage` is the stage of the move, as the source's leader reports it.
         case unservedKeys(source: String, stage: String?)
     }
 
@@ -33,13 +33,13 @@ package struct ClusterDiagnosis {
     private var shards: [Symptom: [String]] = [:]
     /// The shards that have lost most of their voters.
     package private(set) var withoutMajority: [String] = []
-    /// Those voters.
+    /// The lost voters of those shards.
     private var missing: Set<String> = []
-    /// Then nodes refuse each other, and have different maps, which needs no words of its own.
+    /// Whether a shard has two histories. Nodes then refuse each other and have different maps, which is not reported separately.
     private var hasTwoHistories: Bool = false
 
     private static let waitingShardsMax: Int = 3
-    /// Every new shard waits for the map, and up to a second for other shards.
+    /// How long a wait for the key range is normal. Every new shard waits for the map, and up to a second for other shards.
     private static let usualRangeWaitMilliseconds: Int = 3000
 
     package init(_ status: ClusterStatus) {
@@ -47,14 +47,14 @@ package struct ClusterDiagnosis {
         for (ordinal, name) in status.shardNames.enumerated() { examine(name, status.row(ordinal)) }
     }
 
-    /// The most severe finding comes first. `downSince` has the time at which each unreachable node stopped answering. Without it, all nodes
-    /// that were not read count as down.
+    /// All findings, most severe first. `downSince` has the time at which each unreachable node stopped answering. Without it, every node
+    /// without a status counts as down.
     package func findings(downSince: [String: String]?) -> [ClusterFinding] {
         let silent: [ClusterFinding] = status.nodes.filter { $0.status == nil }.map { finding(ofSilent: $0, downSince) }
         return (silent + symptoms.map(finding) + others).worstFirst.causeFirst(lostMajority)
     }
 
-    /// For `decree status`, which has lines of its own for silent nodes, tables that differ, and older copies.
+    /// The findings for `decree status`, which prints its own lines for unreachable nodes, tables that differ, and older copies.
     package var findingsBesideTable: [ClusterFinding] {
         let shown: [Symptom] = symptoms.filter {
             switch $0 {
@@ -87,7 +87,7 @@ package struct ClusterDiagnosis {
             return note(.twoHistories(nodes: histories))
         }
         let leader: StatusDocument.Shard? = all.first { $0.replica.role == "leader" }?.replica
-        // Replicas that answer may follow a leader that does not answer here.
+        // The replicas that answered may follow a leader that did not answer this request.
         let isLed: Bool =
             leader != nil
             || all.contains { node, replica in
@@ -101,7 +101,7 @@ package struct ClusterDiagnosis {
         }
         let hung: [String] = voters.filter { !absent.contains($0) && row.replica(of: name, on: $0)?.isDiskHung == true }
         let isStalled: Bool = all.contains { $0.replica.stall != nil }
-        // The node has said what to do about the damage. A recovery of the majority would have nothing to recover from.
+        // Such a node already reports what to do about the damage. Recovering the majority would have nothing to recover from.
         let hasOnlyStoppedVoters: Bool = !voters.isEmpty && voters.allSatisfy { row.replica(of: name, on: $0)?.stoppedByDamage != nil }
         let isLost: Bool = !isLed && !hasOnlyStoppedVoters && !absent.isEmpty && absent.count * 2 >= voters.count
         if leader == nil, let waiting = all.first(where: { $0.replica.role == "unborn" }), !isLost || absent.count == voters.count {
@@ -337,7 +337,7 @@ package struct ClusterDiagnosis {
         }.joined(separator: "; ")
     }
 
-    /// For the first shards whose leaders have transactions that wait for their decisions.
+    /// Findings about transactions that wait for a decision. Only the first `waitingShardsMax` shards are described in detail.
     private var waitingTransactions: [ClusterFinding] {
         let leaders: [StatusDocument.Shard] = status.nodes.flatMap { $0.status?.shards ?? [] }.filter {
             $0.role == "leader" && $0.undecided?.first?.ageSeconds ?? 0 >= 2

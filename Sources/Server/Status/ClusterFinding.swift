@@ -2,7 +2,7 @@ import DecreeSharding
 
 /// A condition of the cluster that an operator should know about, with advice.
 package struct ClusterFinding: Codable, Hashable, Sendable {
-    /// Ascending: the worst is the last.
+    /// The severity, from least to most severe.
     package enum Weight: String, Codable, Hashable, Sendable, CaseIterable {
         /// The condition resolves by itself.
         case passing
@@ -26,7 +26,7 @@ extension [ClusterFinding] {
 }
 
 extension ClusterFinding {
-    /// A second is long, also between continents.
+    /// The latency from which commands count as slow. A second is long even between continents.
     private static let slowMilliseconds = 1000.0
 
     /// Nil unless the node's disk is slow, or hangs.
@@ -41,16 +41,16 @@ extension ClusterFinding {
                 "Look at the device of its data directory, and at what else writes there. Nodes with faster disks lead until it recovers.")
     }
 
-    /// Nil unless the node has nine tenths of the clients that it takes, or more.
+    /// Nil unless the node has reached 90 % of its client limit.
     static func manyClients(at node: String, _ status: StatusDocument) -> ClusterFinding? {
         guard let limit = status.clientsMax, status.clients >= limit - limit / 10 else { return nil }
-        // `clients` includes the tools that have connected beyond the limit.
+        // `clients` may exceed the limit, since it includes tools that connected beyond it.
         return ClusterFinding(
             weight: .warning, text: "\(node) has \(min(status.clients, limit)) of the \(limit) clients that it takes.",
             advice: "CLIENT LIST shows whose they are. If they are leaked, set idle-timeout in the cluster file.")
     }
 
-    /// Nil if commands are fast enough. `traffic` is by the datacenter's name.
+    /// A finding about slow commands, given each datacenter's 99th percentile of latency. Nil if they are fast enough.
     package static func slowness(_ traffic: [(datacenter: String, p99Milliseconds: Double?)]) -> ClusterFinding? {
         let slow = traffic.filter { ($0.p99Milliseconds ?? 0) >= slowMilliseconds }
         guard !slow.isEmpty else { return nil }

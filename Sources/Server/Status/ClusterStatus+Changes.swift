@@ -1,7 +1,7 @@
 import DecreeClusterFile
 import DecreeReplica
 
-/// The map, and the changes that are under way.
+/// The map, and the changes in progress.
 extension ClusterStatus {
     /// The status with the map as one more shard, for code that treats all groups alike. A map that is not bootstrapped yet is left out.
     package var withMap: ClusterStatus {
@@ -13,7 +13,7 @@ extension ClusterStatus {
         return status
     }
 
-    /// Within an epoch, a finished change is the newer state.
+    /// The newest map that any node reports. Within an epoch, one whose change has finished is newer.
     package var newestMap: StatusDocument.Map? {
         nodes.compactMap { $0.status?.map }.max { ($0.epoch, $0.change == nil ? 1 : 0) < ($1.epoch, $1.change == nil ? 1 : 0) }
     }
@@ -22,7 +22,8 @@ extension ClusterStatus {
         nodes.compactMap { $0.status?.map?.replica }.max { $0.configuration < $1.configuration }?.voters ?? []
     }
 
-    /// Without `hasMajorities`, the map's trouble has the same cause as that of the shards.
+    /// Findings about the map and its changes. Without `hasMajorities`, the map's problems are left out, since they have the same cause as
+    /// those of the shards.
     func findingsOfChanges(hasMajorities: Bool) -> [ClusterFinding] {
         guard let map = newestMap else { return [] }
         var steps = newestShards.indices.flatMap { row($0).steps }
@@ -52,11 +53,11 @@ extension ClusterStatus {
         return findings
     }
 
-    /// For a node that has lost replicas. The leaders replace it, so its own setting does not count.
+    /// The advice for a node that lost replicas. The leaders do the replacing, so the node's own `replace` setting does not matter.
     func replacementAdvice(for node: Answer) -> String {
         let command: String = "decree replace --endpoint \(node.via ?? node.client) --node \(node.name)"
         let others: [StatusDocument] = nodes.filter { $0.name != node.name }.compactMap(\.status)
-        // The leaders take only empty replicas.
+        // The leaders replace only empty replicas automatically.
         let replicas = (node.status?.shards ?? []) + [node.status?.map?.replica].compactMap(\.self)
         let hasData = replicas.contains { $0.role == ShardReport.Role.notMember.rawValue && $0.chosenUpTo > 0 }
         guard !hasData, !others.isEmpty, others.allSatisfy({ $0.replacesAutomatically == true }) else { return "Run \(command)." }
@@ -81,7 +82,7 @@ extension ClusterStatus {
         return .init(weight: .passing, text: "\(node.name) is at epoch \(map.epoch) of the map.", advice: "It follows by itself.")
     }
 
-    /// What is left to do for the only shard of a `row`.
+    /// The remaining steps of a change, for the single shard of a `row`.
     private var steps: [String] {
         guard let name = shardNames.first, let leader = leader(of: name), let view = replica(of: name, on: leader) else { return [] }
         var steps = (view.keyMoves ?? []).filter { !$0.isOver }.map {

@@ -5,7 +5,7 @@ import DecreeSharding
 extension ClusterStatus {
     package static let clockAdvice: String = "Check that the clocks of the nodes are right, then send DECREE RESETCLOCK to any node"
 
-    /// For each shard, by how many milliseconds its time is ahead of most of its replicas' clocks. So one wrong clock does not count.
+    /// How many milliseconds each shard's time is ahead of its replicas' clocks. It is the median, so that one wrong clock does not count.
     private var clockLeads: [String: Int64] {
         var leads: [String: [Int64]] = [:]
         for replica in nodes.flatMap({ $0.status?.shards ?? [] }) {
@@ -25,7 +25,8 @@ extension ClusterStatus {
         "\(milliseconds / 1000) s ahead of the nodes' clocks: keys with EXAT or EXPIREAT expire that much too early, or are not stored"
     }
 
-    /// Why two shards must not be merged yet. They would go on with the later time, and the other shard's keys would expire early.
+    /// Why two shards must not be merged yet, or nil if they may. The merged shard would keep the later time, so the other shard's keys
+    /// would expire early.
     package func clockObjection(toMerging source: String, into target: String) -> String? {
         let leads: [String: Int64] = clockLeads
         let first: Int64 = max(leads[source] ?? 0, 0)

@@ -17,7 +17,8 @@ extension ClusterStatus {
         }
     }
 
-    /// Nil also for a node that does not answer or a replica that does not vote, since those have findings of their own.
+    /// The follower's lag in milliseconds, if it is excessive. Nil for an unreachable node or a non-voting replica, which have their own
+    /// findings.
     private func excessiveLag(of node: String, behind leader: StatusDocument.Shard) -> Int? {
         guard let time = leader.followers.first(where: { $0.node == node })?.lagMilliseconds, time >= Self.lagMillisecondsMax,
             leader.voters.contains(node), let own = replica(of: leader.name, on: node), own.role == "follower"

@@ -1,9 +1,9 @@
 import DecreeReplica
 import DecreeSharding
 
-/// Disks that have no room for a snapshot.
+/// Finds disks that have no space for a snapshot.
 extension ClusterStatus {
-    /// One clause for each node that lacks room for a snapshot of any of these shards. It names the largest need.
+    /// One clause for each node that lacks space for a snapshot of any of these shards. It names the largest shortfall.
     package func shortages(of shards: [String]) -> [String] {
         let names = Set<String>(shards)
         return nodes.compactMap { node in

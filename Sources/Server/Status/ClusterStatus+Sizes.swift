@@ -1,6 +1,6 @@
 import DecreeSharding
 
-/// How much a shard, or all of them, hold.
+/// The size of one shard, or of all shards together.
 package struct ShardSize: Hashable, Sendable {
     package let keyCount: UInt64
     package let byteCount: UInt64
@@ -13,7 +13,7 @@ package struct ShardSize: Hashable, Sendable {
 }
 
 extension ClusterStatus {
-    /// That of the replica which has applied the most. Nil before release 0.3.0.
+    /// The shard's size, according to the replica that has applied the most. Nil before release 0.3.0.
     package func size(of shard: String) -> ShardSize? {
         let replicas: [StatusDocument.Shard] = nodes.compactMap { $0.status?.shards.first { $0.name == shard && $0.keyCount != nil } }
         return replicas.max { $0.appliedUpTo < $1.appliedUpTo }.map { ShardSize(keyCount: $0.keyCount ?? 0, byteCount: $0.tableBytes ?? 0) }

@@ -1,6 +1,6 @@
 /// The wording that `decree status` and the status page share.
 extension ClusterStatus {
-    /// Lines about a node's replica of a shard. The first says what it does.
+    /// The lines that describe a node's replica of a shard. The first has its role.
     package func cell(_ node: Answer, _ name: String) -> [String] {
         guard let shard = node.status?.shards.first(where: { $0.name == name }), shard.hasReplica else {
             return [node.status == nil ? "down" : "no replica", "", "", ""]
@@ -41,7 +41,7 @@ extension ClusterStatus {
         return "fetches a snapshot \(100 * fetching.storedBytes / fetching.byteCount) %"
     }
 
-    /// How the node reaches its peer, and which ways fail although another one works.
+    /// Describes how the node reaches its peer, and which protocols or directions fail while another one works.
     package func text(_ peer: StatusDocument.Peer) -> String {
         let isSilent = peer.hearsByUDP != true && peer.hearsByTCP != true
         guard peer.path != "down" || !isSilent else { return "\(peer.node) down" }

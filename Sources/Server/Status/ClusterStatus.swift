@@ -10,7 +10,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         package var status: StatusDocument?
         /// The reason why there is no status.
         package var error: String?
-        /// The endpoint through which the node has answered. Nil if it has answered at `client`.
+        /// The endpoint through which the node answered. Nil if that was `client`.
         package var via: String?
 
         package init(name: String, datacenter: String, client: String, _ result: Result<StatusDocument, some Error>) {
@@ -33,7 +33,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         self.nodes = nodes
     }
 
-    /// As the node with the newest map has them. Within an epoch, a node's own file can have added some.
+    /// The shards of the node with the newest map. Within an epoch the longest list wins, since a node's own file may have added shards.
     package var newestShards: [StatusDocument.Shard] {
         nodes.compactMap(\.status).max { ($0.map?.epoch ?? 0, $0.shards.count) < ($1.map?.epoch ?? 0, $1.shards.count) }?.shards ?? []
     }
@@ -48,7 +48,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         nodes.first { $0.name == node }?.status?.shards.first { $0.name == shard }
     }
 
-    /// Names a shard that should have got keys by a split or a merge, if no shard serves them.
+    /// Describes a shard that should have received keys by a split or a merge, if no shard serves those keys.
     package var unservedKeys: String? {
         nodes.flatMap { $0.status?.shards ?? [] }.lazy.compactMap { shard in
             shard.awaitsKeysFrom.map { "no shard serves the keys that \(shard.name) gets from \($0)" }
@@ -64,12 +64,12 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         leader(of: shard).flatMap { replica(of: shard, on: $0) }?.members?.contains { $0.node == node } ?? true
     }
 
-    /// Those of the newest configuration that a replica has. It needs no leader. Nil if no replica answers.
+    /// The voters of the newest configuration that any replica has. This works without a leader. Nil if no replica answers.
     package func voters(of shard: String) -> [String]? {
         nodes.compactMap { replica(of: shard, on: $0.name) }.filter(\.hasReplica).max { $0.configuration < $1.configuration }?.voters
     }
 
-    /// If two replicas both report that they lead, the one with the higher ballot does.
+    /// The node that leads the shard. If two replicas both claim to lead, the one with the higher ballot wins.
     package func leader(of shard: String) -> String? {
         let leaders = nodes.filter { replica(of: shard, on: $0.name)?.role == "leader" }
         return leaders.max { round($0.name, shard) < round($1.name, shard) }?.name
@@ -77,7 +77,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
 
     private func round(_ node: String, _ shard: String) -> UInt64 { replica(of: shard, on: node)?.promised.round ?? 0 }
 
-    /// The nodes whose replicas are of the same group, for each group of this name. A restore or a recovery makes another one.
+    /// The shard's nodes, grouped by the genesis of their replicas. A restore or a recovery starts a new history under the same name.
     package func histories(of shard: String) -> [[String]] {
         let known: [(node: String, genesis: String)] = nodes.compactMap { node in
             replica(of: shard, on: node.name)?.genesis.map { (node.name, $0) }

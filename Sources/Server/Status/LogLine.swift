@@ -45,12 +45,12 @@ package enum LogLine {
         return "{" + fields.compactMap { name, value in value.map { "\"\(name)\":\(quoted($0))" } }.joined(separator: ",") + "}"
     }
 
-    /// A line of a command's own output as an event. Nil unless the process logs JSON.
+    /// Formats a line of a command's own output as a JSON event. Nil unless the process logs JSON.
     package static func json(_ text: String, isWarning: Bool = false) -> String? {
         setting.withLock { $0.form } == .json ? of(isWarning ? .warning : .notice, node: nil, shard: nil, text) : nil
     }
 
-    /// The reason why the program ends.
+    /// Formats the reason why the program exits.
     package static func of(_ failure: ExitFailure) -> String {
         setting.withLock { $0.form } == .json ? of(.critical, node: nil, shard: nil, failure.description) : "decree: \(failure)"
     }

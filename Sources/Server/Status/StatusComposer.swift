@@ -27,7 +27,7 @@ package struct StatusComposer {
 
     package init(_ cluster: ClusterDescription) { self.cluster = cluster }
 
-    /// The caller adds what concerns the process: its ID, uptime and clients.
+    /// Builds the node's status. The caller adds the process's ID, uptime and clients.
     package func document(
         of node: NodeDescription, map: StatusDocument.Map? = nil, peers: [PeerStatus] = [], _ counters: TransportCounters = .init(),
         group: (ShardDescription) -> Group

@@ -1,6 +1,6 @@
 extension StatusDocument {
-    /// This status for the HTTP port, without the keys that transactions lock. The bounds of a shard are the beginnings of stored keys
-    /// once `decree balance` has chosen them, so they stay only with `keepingRanges`.
+    /// This status for the HTTP port, without the keys that transactions lock. Shard bounds are kept only with `keepingRanges`, since those
+    /// that `decree balance` chose are prefixes of stored keys.
     package func withoutKeyNames(keepingRanges: Bool) -> StatusDocument {
         var status = self
         status.shards = shards.map { shard in

@@ -25,16 +25,16 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var transport: Transport
     /// Nil from release 0.1.0.
     package var map: Map?
-    /// How long ago the last write was acknowledged that the newest backup surely has. Nil if this node knows of no backup.
+    /// The time since the last write that the newest backup certainly has was acknowledged. Nil if this node knows of no backup.
     package var backupAgeSeconds: Int64?
-    /// How often this process has closed a replica, to check its table or to make it again.
+    /// How often this process closed a replica to check or rebuild its table.
     package var tableFailures: Int?
     /// Nil without TLS.
     package var certificate: Certificate?
     /// True with `replace: automatic`. Nil otherwise.
     package var replacesAutomatically: Bool?
 
-    /// Negative once it has expired.
+    /// The time until the certificates expire. A negative value means expired.
     package struct Certificate: Codable, Hashable, Sendable {
         package var expiresInSeconds: Int64
         package var authorityExpiresInSeconds: Int64?
@@ -42,9 +42,9 @@ package struct StatusDocument: Codable, Hashable, Sendable {
 
     /// The cluster's map, as far as this node knows it.
     package struct Map: Codable, Hashable, Sendable {
-        /// That of the node's copy. 0 without one.
+        /// The epoch of the node's copy, or 0 without one.
         package var epoch: Int
-        /// What `decree apply` has begun and not finished.
+        /// Describes a `decree apply` that has not finished.
         package var change: String?
         /// Why the node does not run as the map says, and what to do.
         package var difference: String?
@@ -76,7 +76,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         /// `leader`, `follower`, `unborn` (its group is bootstrapping, and waits for `waitingFor`), `stranger` (not a member, does not
         /// vote) or `none` (this node has no replica; `leader` says where its clients' commands go, and most other fields say nothing).
         package var role: String
-        /// As far as this replica knows.
+        /// The leader, as far as this replica knows.
         package var leader: String?
         package var preferredLeader: String?
         package var promised: Ballot
@@ -84,10 +84,10 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var appliedUpTo: UInt64
         /// The last slot for which this replica has an entry.
         package var lastSlot: UInt64
-        /// The hash of the whole table at a slot where all replicas compute one, so that they can be compared. Nil until the first one is
-        /// due after the start.
+        /// The hash of the whole table, at a slot at which all replicas compute one for comparison. Nil until the first such slot after the
+        /// start.
         package var tableHash: TableHash?
-        /// Set while replicas' tables differ and no majority has the same. An operator has to say which is right (`decree trust`).
+        /// Set while the replicas' tables differ, and no majority agrees. An operator has to say which is right (`decree trust`).
         package var dispute: Dispute?
         package var incarnation: String
         /// How many times this incarnation has been started.
@@ -101,7 +101,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var isHandingOver: Bool
         /// Whether the node's heartbeats replace those of this group; nil from release 0.1.0, and without a replica.
         package var isQuiescent: Bool?
-        /// The greatest age that this table may have; nil if nothing bounds it.
+        /// An upper bound on how stale this table is, or nil if there is none.
         package var stalenessMilliseconds: Double?
         /// The voters and learners of the configuration in force.
         package var members: [GroupMember]?
@@ -115,9 +115,9 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var fetching: Fetching?
         /// The last snapshot that was made or named here since the process started.
         package var snapshot: Snapshot?
-        /// Set if the disk had no room to make or receive a snapshot in the last 30 s.
+        /// Set if the disk lacked the space to make or receive a snapshot in the last 30 s.
         package var snapshotLacks: Shortage?
-        /// Filled in by the leader: how far the other replicas have come.
+        /// Filled in by the leader: the progress of the other replicas.
         package var followers: [Follower]
         /// The feature level that all replicas of the shard support together; nil from release 0.1.0, where it is 1.
         package var featureLevel: UInt16?
@@ -127,31 +127,32 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var nodes: [String]?
         /// The size of the replica's files, as of the last scan.
         package var fileBytes: UInt64?
-        /// True if the group does without this replica, so that its files can go.
+        /// True if the group no longer needs this replica, so that its files can be deleted.
         package var isDispensable: Bool?
-        /// Set if this directory is an older copy of itself, which does not vote: which node remembers more, and what to do.
+        /// Set if this directory was rolled back to an older copy, and so does not vote. It says which node detected that, and what to do.
         package var olderCopy: String?
         /// Filled in by the leader: keys that move to other shards, or have moved.
         package var keyMoves: [KeyMove]?
         /// True if this replica votes and keeps the log, and has no keys. Nil otherwise.
         package var isWitness: Bool?
-        /// How many transactions across shards have waited here for more than a second, and the oldest of them. Nil if there are none.
+        /// How many cross-shard transactions have waited here for more than a second. `undecided` has the oldest. Both are nil if there are
+        /// none.
         package var undecidedCount: Int?
         package var undecided: [Transaction]?
-        /// Tells this group from one that a restore has made. Nil before the bootstrap, and before release 0.3.0.
+        /// Distinguishes this group from one that a restore created. Nil before the bootstrap, and before release 0.3.0.
         package var genesis: String?
         /// How far the time by which keys expire is ahead of this node's wall clock. Nil without a recent table.
         package var clockLeadMilliseconds: Int64?
-        /// The keys of all databases in this replica's table, and the size of its file.
+        /// The number of keys in all databases of this replica's table. `tableBytes` is the size of its file.
         package var keyCount: UInt64?
         package var tableBytes: UInt64?
-        /// Another program that keeps this replica from writing its files.
+        /// Describes another program that keeps this replica from writing its files.
         package var stall: String?
-        /// Another program whose open transaction makes a write-ahead log grow.
+        /// Describes another program whose open transaction makes a write-ahead log grow.
         package var longReader: String?
-        /// True while the replica is closed, to check its table or to make it again.
+        /// True while the replica is closed to check or rebuild its table.
         package var isCheckingTable: Bool?
-        /// How far that check has come. Nil while it waits for its turn, and before release 0.7.0.
+        /// The progress of that check. Nil while it is queued, and before release 0.7.0.
         package var checkProgress: String?
         /// Why the replica stays closed, and what to do. Nil before release 0.7.0.
         package var stoppedByDamage: String?
@@ -159,38 +160,38 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var isConfigurationStored: Bool?
         /// Set while the disk is slow: how long a sync of the ledger takes.
         package var slowSyncMilliseconds: Int?
-        /// Set while the ledger stalls: how long it has owed a sync.
+        /// Set while the ledger stalls: how long a sync has been outstanding.
         package var unsyncedMilliseconds: Int?
-        /// Set while the table stalls: how long it has owed an entry or a read without progress.
+        /// Set while the table stalls: how long an entry or a read has been outstanding without progress.
         package var tableStallMilliseconds: Int?
         /// `lease`, `quorum` or `everywhere`, as this node's cluster file has it for the shard. Nil before release 0.4.0.
         package var reads: String?
         /// Whether this follower answers linearizable reads. Nil without a replica, and before release 0.4.0.
         package var holdsReadLease: Bool?
-        /// Filled in by the leader: the followers that it has granted read leases. Writes wait for them. Nil if there are none.
+        /// Filled in by the leader: the followers to which it granted read leases. Writes wait for them. Nil if there are none.
         package var readLeaseHolders: [String]?
         /// How many reads of this node's clients have gone to a leader on another node since the replica started.
         package var forwardedReadCount: Int?
-        /// Set if the bootstrap will not end by itself: the reason.
+        /// Set if the bootstrap can't finish by itself: the reason.
         package var bootstrapObstacle: String?
-        /// Set while the leader keeps changing: the elections of the last two minutes.
+        /// Set while the leader keeps changing: the number of elections in the last two minutes.
         package var recentElections: Int?
         /// Set while the replica has backed off: how many times longer than usual it waits for its peers.
         package var timeoutFactor: Int?
-        /// Set while this leader has backed off: how long it still keeps leadership from the preferred one.
+        /// Set while this leader has backed off: how long until it hands over to the preferred leader.
         package var handoverDelaySeconds: Int?
         /// Set while this leader slows writes down: the follower that has to catch up.
         package var slowsWritesFor: String?
-        /// Set while a shard that has begun empty does not know its keys: how long its leader has waited. 0 at a follower.
+        /// Set while a shard that started empty does not know its key range: how long its leader has waited. 0 at a follower.
         package var rangeWaitMilliseconds: Int?
-        /// Set by the leader while no shard serves keys that this one should get by a split or a merge: the shard that had them.
+        /// Set by the leader while no shard serves keys that this one should receive by a split or a merge: the source shard.
         package var awaitsKeysFrom: String?
     }
 
     package struct Transaction: Codable, Hashable, Sendable {
         package var id: String
         package var participants: [String]
-        /// Filled in by the leader: those that do not answer.
+        /// Filled in by the leader: the participants that do not answer.
         package var waitingFor: [String]
         /// The first keys that it locks in this shard, quoted.
         package var keys: [String]
@@ -206,7 +207,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var copiedCount: Int
         /// True if the shard gives all its keys away.
         package var isMerge: Bool?
-        /// True while such a shard remembers a transaction across shards.
+        /// True while a merging shard still has a record of a cross-shard transaction.
         package var hasParts: Bool?
 
         package static let finished = "finished"
@@ -289,9 +290,9 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var hearsByUDP: Bool?
         /// Whether the peer has answered a datagram.
         package var reachesByUDP: Bool?
-        /// Whether anything arrives on the connection that the peer has made.
+        /// Whether anything arrives on the connection that the peer opened.
         package var hearsByTCP: Bool?
-        /// Whether the peer answers on the connection that this node has made.
+        /// Whether the peer answers on the connection that this node opened.
         package var reachesByTCP: Bool?
     }
 
@@ -319,15 +320,15 @@ extension StatusDocument.Shard {
     package static let withoutReplica = "none"
 
     package var hasReplica: Bool { role != Self.withoutReplica }
-    /// Nil for the default.
+    /// The shard's `reads` setting, or nil if it is the default.
     package var unusualReads: String? { reads == ReadMode.lease.rawValue ? nil : reads }
     package var hasKeys: Bool { hasReplica && isWitness != true }
 
-    /// Whether the node's replica is new, and has yet to find out that this one's group has another member there.
+    /// Whether `replica` on `node` is new, and does not know yet that this group has another incarnation as its member there.
     func hasLostMember(on node: String, to replica: StatusDocument.Shard) -> Bool {
         replica.role == "unborn" && members?.contains { $0.node == node && $0.incarnation != replica.incarnation } == true
     }
-    /// A reader or a full disk also stalls the ledger. They are reported as such.
+    /// Whether the ledger stalls because of the disk itself. A stall that a reader or a full disk causes is reported separately.
     package var isDiskHung: Bool { unsyncedMilliseconds != nil && stall == nil && hasRoom != false }
     package var isTableStuck: Bool { tableStallMilliseconds != nil && unsyncedMilliseconds == nil && stall == nil && hasRoom != false }
     package var hasSlowDisk: Bool { isDiskHung || slowSyncMilliseconds != nil }
