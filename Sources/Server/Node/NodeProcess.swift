@@ -2,7 +2,7 @@ package import DecreeClusterFile
 package import DecreeStatus
 import Logging
 
-/// One node as a process, from reading its configuration to its end.
+/// Runs one node as a process, from reading its configuration until it exits.
 package enum NodeProcess {
     /// Returns after a graceful stop. With `stopsWhenInputEnds`, the end of standard input acts like SIGTERM, so the node does not outlive
     /// its parent process.

@@ -23,8 +23,8 @@ package final class RunningNode: Sendable {
     private let log: Logger
     private let isStopped = Atomic<Bool>(false)
 
-    /// `manager` is notified of the shards that the node leads. Without `control`, the node keeps its settings, and runs on after its
-    /// removal. `eventLoops` defaults to a number that depends on the cores.
+    /// `manager` is notified of the shards that the node leads. Without `control`, the node can't restart for new settings, and keeps
+    /// running after its removal. The default for `eventLoops` depends on the core count.
     package init(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
         control: ProcessControl? = nil, login: LoginRule = .followsFiles
@@ -52,7 +52,7 @@ package final class RunningNode: Sendable {
         let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
         let mailboxes = (0..<loopCount).map { _ in StorageMailbox() }
         try StartCheck.requirePorts(of: node, in: cluster, directory: directory)
-        // The storage's pools grow for as long as they get threads, so keep some back for the event loops, the HTTP port and Dispatch.
+        // Storage's pools take as many threads as they can get, so reserve some for the event loops, the HTTP port and Dispatch.
         let storage = try ThreadReservation.keeping(loopCount + 1 + ThreadReservation.countForDispatch) { () throws(ExitFailure) in
             try NodeStorage(directory: directory, groups: groups, node: node, mailboxes: mailboxes, log: log)
         }
@@ -116,7 +116,7 @@ package final class RunningNode: Sendable {
         following = Task { await follower.run() }
         polling = Task { [runtime] in await MapTable(runtime).watch(beginningWith: configuration.firstMap, found: requests.found) }
         guard control == nil else { return }
-        // No process ends an embedded node that must not serve.
+        // An embedded node has no process to stop it when it must not serve, so it stops itself.
         Task { [weak self, following] in
             await following.value
             await self?.stop()
@@ -153,7 +153,7 @@ package final class RunningNode: Sendable {
         log.notice("stopped")
     }
 
-    /// Until the task is cancelled.
+    /// Watches the certificates and the users, until the returned task is cancelled.
     private static func watch(_ access: AccessFiles, since stamp: FileStamp, _ users: NodeUsers, _ requests: NodeRequests, _ log: Logger)
         -> Task<Void, Never>
     {

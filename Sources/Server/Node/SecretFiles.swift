@@ -6,11 +6,11 @@ import DecreeNodeDirectory
 import DecreeSharding
 import Foundation
 
-/// Keeps the machine's other users from a node's data, and its group too from the files with passwords or hashes.
+/// Sets file permissions so that other users can't read a node's data, and its group can't read files with passwords or hashes.
 ///
 /// A failure is only a warning, since some volumes have no permissions.
 package enum SecretFiles {
-    /// Protects what an earlier release or a copy has left readable in a node's directory. Returns the warnings.
+    /// Restricts the files that an earlier release or a copy left readable in a node's directory. Returns the warnings.
     static func protectAll(in directory: String, socket: UnixSocket?) -> [String] {
         let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         let roots: [String] =
@@ -20,12 +20,12 @@ package enum SecretFiles {
             + protectClusterFile(at: "\(directory)/cluster.yaml") + protectData(in: directory, names: names, socket: socket)
     }
 
-    /// Leaves alone what the operator keeps in the directory, and the way to a socket there that other users may use.
+    /// Restricts the node's data, but not the operator's own files. The directory stays traversable if it holds a socket for other users.
     private static func protectData(in directory: String, names: [String], socket: UnixSocket?) -> [String] {
         let prefixes = [ClusterDescription.mapName, NodeRecovery.formerPrefix, ReplicaPaths.setAsidePrefix]
         let own = names.filter { name in prefixes.contains(where: name.hasPrefix) || ReplicaPaths.isReplica("\(directory)/\(name)") }
         let hasPublicSocket = socket.map { $0.mode & 0o007 != 0 && $0.path.hasPrefix(URL(fileURLWithPath: directory).path + "/") } ?? false
-        // The owner of a volume may be another user. Protected contents are enough then.
+        // This may fail, since another user may own the volume. Restricting the contents is enough then.
         if hasPublicSocket { DataPermissions.letOthersPass(through: directory) } else { _ = DataPermissions.restrict(directory) }
         return DataPermissions.restrict(own, in: directory).map { [$0] } ?? []
     }
@@ -35,7 +35,7 @@ package enum SecretFiles {
         [path, path + ".former"].filter { (try? ParsedFile(path: $0))?.hasSecrets == true }.compactMap(protect)
     }
 
-    /// Leaves a file or a directory to its owner, if it exists. Returns a warning if that fails.
+    /// Restricts a file or a directory to its owner, if it exists. Returns a warning if that fails.
     private static func protect(_ path: String) -> String? {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & 0o077 != 0, chmod(path, status.st_mode & 0o7700) != 0 else { return nil }

@@ -1,4 +1,4 @@
-/// A file of the page that a node shows to people. The files lie in `files/`, and are embedded in the binary.
+/// A file of the node's status page. The files are in `files/`, and are embedded in the binary.
 package struct PageFile: Hashable, Sendable {
     package let contentType: String
     package let bytes: [UInt8]

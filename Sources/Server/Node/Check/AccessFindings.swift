@@ -4,12 +4,12 @@ import DecreeSharding
 import DecreeStatus
 import Foundation
 
-/// What `decree check` finds in the users' file and the certificates, beyond whether a node can read its own.
+/// The findings of `decree check` about the users file and the certificates, beyond whether a node can read its own.
 struct AccessFindings {
     let cluster: ClusterDescription
     let configurationPath: String
 
-    /// The files may be on other machines only.
+    /// Checks the users, and each node's certificate. A missing file only gives a note, since it may exist on other machines.
     func ofAllNodes() async -> [CheckFinding] {
         var findings: [CheckFinding] = ofUsers()
         if cluster.settings.monitoring == .users, cluster.users == nil {

@@ -9,9 +9,9 @@ import Glibc
 /// Checks a node's directory: its owner, whether the node could start there, and the disk's free space.
 struct DirectoryFindings {
     let all: [CheckFinding]
-    /// A node runs there.
+    /// Whether a node is running in the directory.
     let isInUse: Bool
-    /// The error with which a start would end.
+    /// The error that the node's start would fail with.
     private(set) var failure: ExitFailure?
 
     init(of directory: String, cluster: ClusterDescription, node: NodeDescription) {
@@ -33,7 +33,6 @@ struct DirectoryFindings {
             + [Self.freeSpace(in: existingPath, reserve: cluster.settings.diskReserveBytes)].compactMap { $0 }
     }
 
-    /// The directory in which `directory` lies.
     private static func parent(of directory: String) -> String {
         let path = directory.hasSuffix("/") ? String(directory.dropLast()) : directory
         guard let slash = path.lastIndex(of: "/") else { return "." }
@@ -47,11 +46,11 @@ struct DirectoryFindings {
         throw .inputOutput("this user can't write into \(path): \(String(cString: strerror(errno)))")
     }
 
-    /// The process that uses the directory, if there is one.
+    /// A note that names the process using the directory, or nil if none does.
     private static func lockHolder(of directory: String, _ cluster: ClusterDescription) throws(ExitFailure) -> CheckFinding? {
         do throws(StorageError) {
             try NodeStorage.checkFits(directory, cluster)
-            // The lock is released at once, so that it does not keep a node from starting.
+            // The lock is released immediately, so that it does not keep a node from starting.
             _ = try NodeDirectoryLock(reading: directory)
             return nil
         } catch {

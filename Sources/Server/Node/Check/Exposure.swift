@@ -1,13 +1,13 @@
 import DecreeSharding
 
-/// What other machines can reach of a cluster. An address counts both as the file names it and as its node listens, since something may
-/// forward the one to the other. These properties may look up names.
+/// Which of a cluster's ports other machines can reach. Both a node's advertised address and its listening address count, since one may be
+/// forwarded to the other. These checks may do DNS lookups.
 extension ClusterDescription {
     var needsClientCertificates: Bool { encryption.map { $0.clientsNeedCertificates && !$0.acceptsPlain } ?? false }
 
     private var authenticatesPeers: Bool { encryption?.acceptsPlain == false }
 
-    /// The first address beyond loopback at which no certificate is needed. The HTTP port has no keys, and does not count.
+    /// The first non-loopback address that requires no certificate. The HTTP port serves no keys, so it does not count.
     var exposedAddress: Address? {
         guard !needsClientCertificates else { return nil }
         return Self.firstBeyondLoopback(of: nodes) { [$0.client, $0.sentinel, authenticatesPeers ? nil : $0.peer].compactMap(\.self) }

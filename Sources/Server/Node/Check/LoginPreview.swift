@@ -2,11 +2,11 @@ package import DecreeClusterFile
 import DecreeGateway
 package import DecreeSharding
 
-/// Which clients a node would let in, by its files and the changes of `ACL SETUSER`.
+/// Which clients a node would admit, given its files and the changes made with `ACL SETUSER`.
 package struct LoginPreview {
-    /// A client needs neither a password nor a certificate.
+    /// Whether clients need neither a password nor a certificate.
     package let isOpen: Bool
-    /// The password of `default` does not follow the files.
+    /// Whether an ACL command has overridden the password that the files give `default`.
     package let isDefaultOverridden: Bool
     package let usesPasswordVariable: Bool
 

@@ -12,7 +12,7 @@ package enum PortCheck {
 
     typealias Port = (role: String, address: Address, networkProtocol: NetworkProtocol)
 
-    /// The ports without which a node does not start, as it binds them.
+    /// The ports that a node needs in order to start, with the addresses that it binds.
     static func neededPorts(of node: NodeDescription, _ settings: ClusterSettings) -> [Port] {
         var ports: [Port] = [("peer", node.peer, .tcp)]
         if settings.transport == .udp { ports.append(("peer", node.peer, .udp)) }
@@ -21,7 +21,7 @@ package enum PortCheck {
         return ports.map { ($0.role, node.listening(for: $0.address), $0.networkProtocol) }
     }
 
-    /// A whole line about the first port or socket that keeps a node from starting. Nil if all are free.
+    /// An error message for the first port or socket that would keep the node from starting. Nil if all are free.
     static func problem(of node: NodeDescription, _ settings: ClusterSettings) -> String? {
         for (role, address, networkProtocol) in neededPorts(of: node, settings) {
             guard let reason = problem(with: address, networkProtocol) else { continue }
@@ -33,12 +33,12 @@ package enum PortCheck {
 
     package static func isFree(_ address: Address) -> Bool { problem(with: address, .tcp) == nil }
 
-    /// A whole line that says why a node could not listen at the socket. Nil if it could.
+    /// An error message that says why a node could not listen on the socket. Nil if it could.
     package static func problem(with socket: UnixSocket) -> String? {
         SocketFile.problem(at: socket.path).map { "socket \(socket.path) can't be opened: \($0)" }
     }
 
-    /// Whether only this machine reaches the address. False for a name that can't be looked up.
+    /// Whether the address resolves only to loopback. False if the lookup fails.
     package static func isLoopback(_ address: Address) -> Bool {
         guard let addresses = try? NameLookup.blocking(address) else { return false }
         return addresses.allSatisfy { $0.ipAddress == "::1" || $0.ipAddress?.hasPrefix("127.") == true }
@@ -54,7 +54,7 @@ package enum PortCheck {
         return code == 0 ? nil : Listening.reason(code)
     }
 
-    /// 0, or the system's error number.
+    /// Returns 0 on success, or else `errno`.
     private static func result(ofBinding address: SocketAddress, _ networkProtocol: NetworkProtocol) -> Int32 {
         let type = networkProtocol == .tcp ? SOCK_STREAM : SOCK_DGRAM
         let family: Int32 = if case .v6 = address { AF_INET6 } else { AF_INET }

@@ -2,11 +2,12 @@ package import DecreeClusterFile
 import DecreeGateway
 import DecreeSharding
 
-/// `decree check`: whether a cluster file is valid, and whether a node would start with it on this machine. It uses the node's own code, and changes nothing.
+/// `decree check`: whether a cluster file is valid, and whether a node would start with it on this machine. It uses the node's own code,
+/// and changes nothing.
 package struct StartCheck {
     package private(set) var findings: [CheckFinding]
 
-    /// The exit code with which the node would end; 0 if it would start, and get in.
+    /// The exit code that the node would fail with, or 0 if it would start and its peers would accept it.
     package var exitCode: Int32 {
         for case .problem(let code) in findings.lazy.map(\.severity) { return code }
         return 0
@@ -40,7 +41,7 @@ package struct StartCheck {
         }
     }
 
-    /// Also finds what does not keep a node from starting, but others from accepting it. Without `nodeName`, that covers all files on this machine.
+    /// Adds the problems that let a node start, but make others reject it. Without `nodeName`, checks all files on this machine.
     package mutating func addAccess(configurationPath: String, nodeName: String?) async {
         guard let cluster = try? ClusterFile.cluster(at: configurationPath) else { return }
         let access = AccessFindings(cluster: cluster, configurationPath: configurationPath)
@@ -50,10 +51,10 @@ package struct StartCheck {
         findings += await access.of(node).filter { !findings.contains($0) }
     }
 
-    /// Throws if the node could not listen. A start asks before it migrates any file, since the former release refuses migrated ones.
+    /// Throws if the node could not listen. Call this before migrating any file, since the previous release refuses migrated files.
     static func requirePorts(of node: NodeDescription, in cluster: ClusterDescription, directory: String) throws(ExitFailure) {
         guard PortCheck.problem(of: node, cluster.settings) != nil else { return }
-        // The directory's problem says more, as when the same node runs already. That node may also have ended meanwhile.
+        // Prefer the directory's error, which says more, as when this node is already running. That process may also have exited since.
         let found = DirectoryFindings(of: directory, cluster: cluster, node: node)
         guard !found.isInUse, let problem = PortCheck.problem(of: node, cluster.settings) else { return }
         throw found.failure ?? .unavailable(problem)

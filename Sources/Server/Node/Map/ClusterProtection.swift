@@ -1,6 +1,6 @@
-/// The map's record of whether the cluster keeps strangers out (docs/internals/access.md, "An outdated file").
+/// The map's record of whether the cluster keeps unauthenticated clients out (docs/internals/access.md, "An outdated file").
 ///
-/// A node is *protected* if its files deny something to a client without a password or a certificate.
+/// A node is *protected* if its files deny something to a client that has no password or certificate.
 package struct ClusterProtection: Codable, Hashable, Sendable {
     /// The names of the protected nodes, sorted.
     private var nodes: [String] = []
@@ -9,8 +9,8 @@ package struct ClusterProtection: Codable, Hashable, Sendable {
 
     package init(isInForce: Bool) { self.isInForce = isInForce }
 
-    /// The record once `node` is protected. It comes into force with a majority of `all`, so a rolling change that adds users takes no
-    /// more than a minority out of service.
+    /// Returns the record with `node` marked as protected. Protection comes into force once a majority of `all` is protected, so a rolling
+    /// change that adds users takes at most a minority out of service.
     package func adding(_ node: String, of all: [String]) -> ClusterProtection {
         guard !nodes.contains(node) else { return self }
         var next = self
@@ -19,8 +19,8 @@ package struct ClusterProtection: Codable, Hashable, Sendable {
         return next
     }
 
-    /// The record once `node` is no longer protected. Its file may be an outdated one, so the protection holds while a majority of `all`
-    /// has it. The nodes that are still protected afterwards do not put it into force again.
+    /// Returns the record with `node` marked as unprotected. Its file may just be outdated, so protection stays in force while a majority
+    /// of `all` is protected. Once lifted, it is not put back into force by the nodes that remain protected.
     package func releasing(_ node: String, of all: [String]) -> ClusterProtection {
         var next = self
         next.nodes.removeAll { $0 == node }

@@ -8,32 +8,32 @@ import DecreeStorage
 import Logging
 import NIOCore
 
-/// Tells a node's own directory from an empty one that stands in for it, such as a mount point whose volume is late
+/// Distinguishes a node's real directory from an empty stand-in, such as a mount point whose volume is not mounted yet
 /// (docs/internals/bootstrap.md, "A node's second directory").
 ///
-/// Each directory has a random ID, and the map records one for each node. Only in that directory may a shard begin without keys.
+/// Each directory has a random ID, and the map records one ID for each node. A shard may start empty only in the recorded directory.
 struct DirectoryClaim: Sendable {
     let directory: String
     let node: NodeDescription
-    /// The cluster as of the first map that the node has read.
+    /// The cluster as of the first map that the node read.
     let cluster: ClusterDescription
     let presentCluster: @Sendable () async -> ClusterDescription
     let runtime: NodeRuntimeHandle
     let log: Logger
 
     private static let retryMilliseconds: ClosedRange<Int> = 20...1000
-    /// Stands for the directory that a node had before the cluster was upgraded or restored.
+    /// Placeholder ID for the directory that a node had before the cluster was upgraded or restored.
     private static let unknownID: String = "unknown"
 
-    /// Gives a directory its ID before its replicas run. So one with entries and without an ID was upgraded or restored.
+    /// Gives a new directory its ID, before its replicas run. A directory with entries but no ID was therefore upgraded or restored.
     static func createID(in directory: String, ifNewBy ledgers: [LedgerState]?) throws(ExitFailure) {
         guard ledgers?.allSatisfy({ $0.chosenUpTo == .none }) == true else { return }
         _ = try ownID(in: directory)
     }
 
-    /// Returns once the map has this directory, or the task is cancelled.
+    /// Returns once the map records this directory, or the task is cancelled.
     func claimWhenSafe() async {
-        // The first try gives the directory an ID, so later ones could not tell.
+        // Check this once, up front: the first attempt gives the directory an ID.
         let hasPast = !FileLookup.mayExist(Self.path(in: directory))
         var delay = Self.retryMilliseconds.lowerBound
         var reportedFailure: String? = nil
@@ -41,7 +41,7 @@ struct DirectoryClaim: Sendable {
             do throws(ExitFailure) {
                 if try await tryClaim(hasPast: hasPast) { return await runtime.mapIsKnown(isDirectoryClaimed: true) }
             } catch {
-                // That the map has no leader yet is normal, and the status says so.
+                // It is normal for the map to have no leader yet, and the status already reports that.
                 let isNews = !error.isUnavailable && error.description != reportedFailure
                 if isNews { reportedFailure = error.description }
                 log.log(level: isNews ? .warning : .debug, "\(error)")
@@ -51,7 +51,7 @@ struct DirectoryClaim: Sendable {
         }
     }
 
-    /// The operator has given up the node's former directory.
+    /// Records this directory unconditionally, because the operator has given up the node's previous one.
     func replaceClaim() async throws(ExitFailure) {
         try await MapTable(runtime).setDirectory(try Self.ownID(in: directory), of: node.id)
         log.warning("the former directory is given up: shards that only it had begin again without their keys")
@@ -60,7 +60,7 @@ struct DirectoryClaim: Sendable {
 
     private func tryClaim(hasPast: Bool) async throws(ExitFailure) -> Bool {
         let table = MapTable(runtime)
-        // The other nodes have had directories too, and may come back without them.
+        // The other nodes also had directories before, and may come back without them.
         for other in cluster.nodes where hasPast && other.id != node.id { _ = try await table.claimDirectory(Self.unknownID, of: other.id) }
         let own = try Self.ownID(in: directory)
         let recorded = try await table.directory(of: node.id)
@@ -71,13 +71,13 @@ struct DirectoryClaim: Sendable {
             try await table.setDirectory(own, of: node.id)
             return true
         }
-        // A founding shard begins only with the cluster, and no node has lost a replica then.
+        // A founding shard starts empty only when the cluster is new, and at that point no node can have lost a replica.
         guard recorded == nil, waiting.allSatisfy(\.isAdded) || !mayHaveLostReplica(status, waiting) else { return false }
         return try await table.claimDirectory(own, of: node.id) == own
     }
 
-    /// The node's shards that may yet begin empty. One that comes from a split waits for its keys instead, and one that has
-    /// left the node since its start no longer counts.
+    /// The node's shards that may still start empty. This excludes a shard created by a split, which waits for its keys instead, and a
+    /// shard that has moved off the node since the node started.
     private func shardsWithoutKeys(in status: StatusDocument, of present: ClusterDescription) -> [ShardDescription] {
         let begun = status.shards.filter { $0.hasReplica && !Self.isOutsideGroup($0) && $0.rangeWaitMilliseconds == nil }
         let names = Set(begun.map(\.name))
@@ -89,7 +89,8 @@ struct DirectoryClaim: Sendable {
         // The map has a leader, so a replica of it that is still bootstrapping is about to learn whether it is a member.
         if status.map?.replica.map(Self.isOutsideGroup) == true { return true }
         if status.shards.contains(where: { $0.role == ShardReport.Role.notMember.rawValue }) { return true }
-        // A shard's only replica needs all nodes to run. A group that does not form then may have been restored without this directory.
+        // A single-replica shard starts only when all nodes are running. If another group still does not form, it may have been restored
+        // without this directory.
         guard waiting.contains(where: { cluster.nodes(of: $0).count == 1 }) else { return false }
         return status.shards.contains(where: Self.isOutsideGroup)
     }
@@ -100,7 +101,7 @@ struct DirectoryClaim: Sendable {
 
     private static func path(in directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/directory-id" }
 
-    /// The ID is durable before the map has it.
+    /// Reads or creates the directory's ID. The ID is durable before the map records it.
     private static func ownID(in directory: String) throws(ExitFailure) -> String {
         let path = path(in: directory)
         if !FileLookup.mayExist(path) { try OutputFile.write(hexadecimal(UInt64.random(in: .min ... .max)) + "\n", to: path) }

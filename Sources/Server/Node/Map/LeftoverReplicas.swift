@@ -3,19 +3,19 @@ import DecreeNodeDirectory
 import DecreePaxos
 import DecreeSharding
 
-/// The replicas that an outdated cluster file has given to an empty directory.
+/// Tracks the replicas that were created in an empty directory only because the cluster file was outdated.
 ///
-/// A removed shard's replicas have to go. Otherwise they would bootstrap that shard again, once each of its nodes had lost a directory.
+/// A removed shard's replicas must be deleted. Otherwise they would bootstrap the shard again once each of its nodes had lost a directory.
 struct LeftoverReplicas {
     private var candidates: Set<ShardID> = []
 
-    /// Looks at the directory as it is before the node makes its replicas. A directory that has some already keeps them for `decree apply`.
+    /// Call this before the node creates its replicas. If the directory already has replicas, they are left to `decree apply`.
     init(_ configuration: NodeConfiguration) {
         guard configuration.copy == nil, (try? ReplicaPaths.all(in: configuration.directory)) == nil else { return }
         candidates = Self.groups(of: configuration)
     }
 
-    /// The groups whose replicas are to go now. The node has adopted the map.
+    /// The groups whose replicas should be removed now. Call this after the node has adopted the map.
     mutating func due(with configuration: NodeConfiguration) -> Set<ShardID> {
         guard !candidates.isEmpty else { return [] }
         candidates.subtract(Self.groups(of: configuration))

@@ -1,6 +1,6 @@
 /// What the command line says about a node's password.
 package enum LoginRule: Sendable {
-    /// The node has a cluster file of its operator, which decides.
+    /// The operator supplied a cluster file, and that file decides.
     case followsFiles
     /// A single node without `--no-password`.
     case keepsPassword

@@ -2,13 +2,13 @@ package import DecreeClusterFile
 package import DecreePaxos
 package import DecreeSharding
 
-/// What a node does with a map that it has found or got.
+/// What a node does with a map that it has polled or been sent.
 package enum MapUpdate {
     /// The map is newer than the node's copy. The node stores it and runs with it, unless `MapAdoption.check` refuses.
     case adopt
     /// The first map changes no node, so the node only stores it.
     case store
-    /// The node has this epoch, and its `decree apply` has finished.
+    /// The node already has this epoch, and the `decree apply` that created it has finished.
     case endChange
     case ignore
 
@@ -26,8 +26,8 @@ package enum MapUpdate {
     }
 }
 
-/// The steps that take a running node to another cluster description. `NodeRuntimeHandle.use` and the simulator carry them out in order, and
-/// begin a step only after the one before has ended. The node has stored the description by then, so a restart knows each new replica's shard.
+/// The steps that move a running node to a new cluster description. `NodeRuntimeHandle.use` and the simulator run them in order, one at a
+/// time. The node stores the description first, so that after a restart it knows the shard of each new replica.
 package struct MapAdoption: Sendable {
     package enum Step: Sendable {
         /// `ShardHost.prepare` with `groups`, on every event loop.
@@ -41,8 +41,8 @@ package struct MapAdoption: Sendable {
     package let groups: NodeGroups
     package let steps: [Step]
 
-    /// New groups get a replica here. `decree apply` and `decree replace` add those of existing groups, unless replacement is automatic:
-    /// this node may have come back empty, with a file from before they moved here.
+    /// Only new groups get a replica here: `decree apply` and `decree replace` add replicas to existing groups. With automatic replacement,
+    /// existing groups get one too, since this node may have come back empty, with a file from before they moved here.
     package init(from former: NodeGroups, to cluster: ClusterDescription, at node: NodeID) {
         var next: NodeGroups = former
         next.use(cluster)

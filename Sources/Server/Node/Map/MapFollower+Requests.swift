@@ -105,7 +105,8 @@ extension MapFollower {
         guard try await table.replace(former, with: map) else { throw ClusterMap.conflict }
     }
 
-    /// Stores the file that a map was made from, and restarts the node if its settings have changed. The node can also start without the file.
+    /// Adopts a map, stores the cluster file that it was made from, and restarts the node if its settings changed. Failing to store the
+    /// file is not fatal, since the node can start without it.
     private func take(_ map: ClusterMap, _ file: ParsedFile) async throws(ExitFailure) -> AdministrationReply {
         guard map.epoch >= epoch else { throw ClusterMap.conflict }
         guard map.rows == file.rows, map.epoch > ClusterMap.firstEpoch else { throw .usage("this map was not made from this file") }

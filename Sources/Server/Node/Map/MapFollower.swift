@@ -21,10 +21,10 @@ actor MapFollower {
     /// Why the node could not adopt the newest map.
     private var failure: String?
     private var shown: StatusDocument.Map?
-    /// The process has been asked to stop this node.
+    /// Whether the process has been asked to stop this node.
     private var isEnding: Bool = false
     private var knowsOfRemoval: Bool = false
-    /// Begins once the node knows the map.
+    /// The task that claims the directory. It starts once the node knows the map.
     private var claiming: Task<Void, Never>?
 
     init(
@@ -51,7 +51,7 @@ actor MapFollower {
     }
     var epoch: Int { configuration.copy?.map.epoch ?? 0 }
 
-    /// Returns once the requests have been finished. The event loops have to run until then.
+    /// Handles events until the request queue is finished. The event loops must keep running until then.
     func run() async {
         forgetAppliedEdits()
         await show()
@@ -66,7 +66,7 @@ actor MapFollower {
             case .called(let caller):
                 if !isOver { await called(by: caller) }
             case .usersChanged:
-                // A node that joins would otherwise get former passwords, or none.
+                // Refresh the published file. Otherwise a joining node would get outdated passwords, or none.
                 guard !isOver, let file = try? ParsedFile(path: configuration.path) else { break }
                 await runtime.show(fileText: file.publicText(with: configuration.rows))
             case .request(let request, let answer):
@@ -79,7 +79,7 @@ actor MapFollower {
         await port?.stop()
     }
 
-    /// Does nothing with a map that is no newer than the copy.
+    /// Adopts or stores `map`. Ignores a map that is not newer than the node's copy.
     func follow(_ map: ClusterMap) async throws(ExitFailure) {
         switch MapUpdate(map, atEpoch: epoch) {
         case .adopt:
@@ -99,7 +99,7 @@ actor MapFollower {
         await users.shardsAreKnown()
     }
 
-    /// An empty shard needs to know of every split and merge. Returns which one this node lacks.
+    /// Lets empty shards start, provided that this node knows of every split and merge. Otherwise returns a message about the missing one.
     private func letEmptyShardsBegin(after map: ClusterMap) async -> String? {
         guard !knowsMap else { return nil }
         if let lack = configuration.missingMove(of: map) { return lack }
@@ -109,13 +109,15 @@ actor MapFollower {
         return nil
     }
 
-    /// With `map`, the current file becomes the baseline for later edits. `edit` replaces the file, and overrides the map.
+    /// Switches the node to `changed`. With `map`, the current file becomes the baseline for later edits. `edit` replaces the file, and
+    /// overrides the map.
     func adopt(_ changed: NodeConfiguration, map: ClusterMap? = nil, edit: ParsedFile? = nil) async throws(ExitFailure) {
         var next = changed
         let former = configuration.node
         try await requireUsers(for: next)
         do throws(ExitFailure) {
-            // The ports move first, so the node stores only what it could start with. The files come before any new replica, so a restart knows its shard.
+            // Move the ports first, so that the node stores only a configuration that it can start with. Write the files before adding any
+            // replica, so that a restart knows the replica's shard.
             try await runtime.movePorts(from: former, to: next.node)
             if let map { try keep(MapCopy(map: map, file: next.file.rows)) }
             if let edit {
@@ -140,23 +142,24 @@ actor MapFollower {
         port?.use(cluster)
     }
 
-    /// Throws if the addresses of `next` would serve everybody. Its `tls` does not count, since the ports move before a restart.
+    /// Throws if the addresses of `next` would be open to everybody. The `tls` of `next` does not count, since the ports move before the
+    /// restart that enables it.
     func requireUsers(for next: NodeConfiguration) async throws(ExitFailure) {
         let cluster = next.cluster.withSettings(of: started)
         do throws(ExitFailure) { try await users.check(cluster) } catch {
             guard next.cluster.users != nil else { throw error }
-            // The file has got its users since the node last read it.
+            // Users were added to the file after the node last read it.
             let files = try AccessFiles.read(next.path, next.cluster, next.node).users
             try await users.use(files: files, needsClientCertificates: next.cluster.needsClientCertificates)
         }
     }
 
-    /// Throws unless the node can read the certificates and the users of `next`, and may take them up.
+    /// Throws unless the node can read the certificates and the users of `next`, and is allowed to use them.
     func checkAccess(of next: NodeConfiguration) async throws(ExitFailure) {
         try await users.check(files: try AccessFiles.read(next.path, next.cluster, next.node).users, of: next.cluster)
     }
 
-    /// A restart within the process reads the files again, without the checks of the command line.
+    /// Throws if the files on disk are unfit for a restart. An in-process restart reads them again, but skips the command line's checks.
     func checkRestart() async throws(ExitFailure) {
         try await checkAccess(
             of: try NodeConfiguration(path: configuration.path, nodeName: parts.node.name, directory: configuration.directory))
@@ -172,7 +175,8 @@ actor MapFollower {
         control.request(request)
     }
 
-    /// A node that has never had a map may be one that `decree apply` is about to bring back.
+    /// Logs that this node was removed, and stops it. A node that never had a map keeps running: `decree apply` may be about to add it
+    /// back.
     private func leave(saying witness: String) {
         guard !exchange(&knowsOfRemoval, with: true) else { return }
         let advice: String = epoch == 0 ? "it waits until decree apply adds it again" : adviceAfterRemoval
@@ -191,7 +195,7 @@ actor MapFollower {
     private func called(by caller: UnknownCaller) async {
         guard let ledgers = parts.storage.openedLedgers, let second = SecondCluster(shownBy: caller, configuration, ledgers: ledgers)
         else { return }
-        // A new node may have got this cluster's own map before this node has. Without an answer, the next call decides.
+        // A newly added node may have received this cluster's map before this node did. If the read fails, the next call decides.
         let map: ClusterMap?
         do throws(ExitFailure) { map = try await table.read() } catch { return }
         if let map, SecondCluster.has(caller.node, map.rows) { return }
@@ -211,7 +215,7 @@ actor MapFollower {
         do throws(ExitFailure) {
             try await follow(map)
             await removeLeftovers()
-            // During a change, `decree apply` restarts the nodes one by one. A node that it has missed restarts by itself afterwards.
+            // During a change, `decree apply` restarts the nodes one by one. A node that it missed restarts by itself afterwards.
             guard hasNewSettings, control != nil, configuration.copy?.map.change == nil else { return }
             try await checkRestart()
             restartIfNeeded()
@@ -224,7 +228,8 @@ actor MapFollower {
         }
     }
 
-    /// Other outdated routes are safe: a shard knows which keys it has given away.
+    /// Whether this node still routes to a shard that `map` has removed. Other outdated routes are safe, since a shard knows which keys it
+    /// has handed over.
     private func routesToRemovedShard(of map: ClusterMap) -> Bool {
         guard let agreed = try? map.rows.cluster(source: "the map") else { return true }
         return !Set(agreed.removedShards.map(\.id)).isDisjoint(with: configuration.cluster.shards.map(\.id))
@@ -232,13 +237,13 @@ actor MapFollower {
 
     private func removeLeftovers() async {
         for shard in leftovers.due(with: configuration) {
-            // A removal waits for the commands that the replica has taken.
+            // Publish the status first, since a removal waits for the replica's commands in flight.
             await show()
             if await runtime.removeReplica(of: shard) { leftovers.removed(shard) }
         }
     }
 
-    /// An edit that the map has adopted joins the baseline. Otherwise reverting it in the file would go unnoticed.
+    /// Moves the file's edits that the map has adopted into the baseline. Otherwise reverting one in the file would go unnoticed.
     private func forgetAppliedEdits() {
         guard var copy = configuration.copy, copy.map.epoch > ClusterMap.firstEpoch else { return }
         parts.log.notice("runs with epoch \(epoch) of the map\(edits.map { "; \($0)" } ?? "")")

@@ -3,8 +3,8 @@ package import DecreePaxos
 package import DecreeReplica
 package import DecreeShardState
 
-/// Looks for the map once a second, and writes a first map into an empty table. It does no I/O: `MapTable.watch` and the simulator carry
-/// out its steps.
+/// Polls the map once a second, and writes the first map if the map's table is empty. It does no I/O: `MapTable.watch` and the simulator
+/// run its steps.
 package struct MapPoller {
     package enum Step {
         /// Execute the command in the map's group, and pass the reply to `received`.
@@ -19,23 +19,23 @@ package struct MapPoller {
     private var read: MapRead?
 
     private static let interval: TimeSpan = .milliseconds(1_000)
-    /// A node that has just started may be behind, and a new cluster has no map yet.
+    /// The shorter interval used until a map is found: a node that has just started may be behind, and a new cluster has no map yet.
     private static let firstInterval: TimeSpan = .milliseconds(100)
 
     package init(beginningWith first: ClusterMap) { self.first = first }
 
-    /// A local replica answers without a network message, so later polls ask it first.
+    /// Starts a poll. Once a map is known, polls ask the local replica first, which needs no network message.
     package mutating func poll() -> Step { query(MapRead(known: known, isLocal: known != nil)) }
 
-    /// `noteBackup` gets the time of the last backup, in milliseconds since 1970, if the reply has it. `peerEpoch` is the highest that a
-    /// peer runs with.
+    /// Handles the reply to an `execute` step. `noteBackup` gets the time of the last backup, in milliseconds since 1970, if the reply has
+    /// it. `peerEpoch` is the highest map epoch that any peer runs with.
     package mutating func received(_ reply: ServiceReply, peerEpoch: Int, noteBackup: (UInt64) -> Void) -> Step {
         guard var current = exchange(&read, with: nil) else { return end((try? MapRows.isReplaced(reply)) == true ? newest : nil) }
         switch try? current.received(reply, noteBackup: noteBackup) {
         case .needsQuery?: return query(current)
         case .done(let map?)?: return end(map)
         case _ where current.isLocal: return query(MapRead(known: known, isLocal: false))
-        // A group that has begun again is empty too. The node with the newest copy has to fill it, or the cluster would forget its splits.
+        // A group that was bootstrapped again is also empty. The node with the newest copy must fill it, or the cluster loses its splits.
         case .done(nil)? where peerEpoch > newest.epoch: return end(nil)
         case .done(nil)?: return .execute(MapRows.replacement(of: nil, with: newest), isLocal: false)
         case nil: return end(nil)

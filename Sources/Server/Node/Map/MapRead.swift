@@ -26,7 +26,7 @@ struct MapRead {
     private var phase: Phase = .head
     private var keys: [String] = [MapRows.epochKey, MapRows.changeKey, MapRows.backupKey]
 
-    /// The rows of `known` are not read again.
+    /// If the epoch is still that of `known`, its rows are not read again.
     init(known: ClusterMap?, isLocal: Bool) {
         self.known = known
         self.isLocal = isLocal

@@ -16,7 +16,7 @@ enum MapRows {
 
     static func query(_ keys: [String]) -> Command { .query(.read(GetStrings(keys: keys.map { Array($0.utf8) }))) }
 
-    /// `reply` answers the `query` of these keys.
+    /// Decodes the reply to a `query` for `keys`.
     static func values(of keys: [String], in reply: ServiceReply) throws(ExitFailure) -> [String: String] {
         guard case .outcome(.values(let found)) = reply else { throw failure(reply) }
         var values: [String: String] = [:]
@@ -24,7 +24,7 @@ enum MapRows {
         return values
     }
 
-    /// A compare-and-swap: it changes nothing if the map has left the epoch of `former`.
+    /// A compare-and-swap that changes nothing unless the map is still at the epoch of `former`.
     static func replacement(of former: ClusterMap?, with next: ClusterMap) -> Command {
         let before: [String: String] = former?.values ?? [:]
         let after: [String: String] = next.values
@@ -37,7 +37,7 @@ enum MapRows {
         return .mutation(.transaction(Transaction(conditions: [], expected: [epoch], commands: commands)))
     }
 
-    /// `reply` answers a `replacement`.
+    /// Decodes the reply to a `replacement`: whether the swap succeeded.
     static func isReplaced(_ reply: ServiceReply) throws(ExitFailure) -> Bool {
         guard case .outcome(.transaction(let outcomes)) = reply else { throw failure(reply) }
         return outcomes != nil

@@ -12,13 +12,13 @@ import DecreeStorage
 struct MapTable: Sendable {
     private let runtime: NodeRuntimeHandle
 
-    /// `ClusterRows` does not list these rows, so a change of them is none of the map.
+    /// `ClusterRows` does not list these rows, so changing them does not count as a change of the map.
     static let usersKey: String = StoredACLUsers.clusterMapKey
     static let protectionKey: String = "protection"
 
     init(_ runtime: NodeRuntimeHandle) { self.runtime = runtime }
 
-    /// Nil while the table is empty.
+    /// Reads the map. Returns nil while its table is empty.
     func read() async throws(ExitFailure) -> ClusterMap? {
         var read = MapRead(known: nil, isLocal: false)
         while true {
@@ -27,12 +27,12 @@ struct MapTable: Sendable {
         }
     }
 
-    /// A compare-and-swap: returns false, and changes nothing, if the map has left the epoch of `former`.
+    /// A compare-and-swap. Returns false, and changes nothing, unless the map is still at the epoch of `former`.
     func replace(_ former: ClusterMap?, with next: ClusterMap) async throws(ExitFailure) -> Bool {
         try MapRows.isReplaced(await runtime.execute(.map(MapRows.replacement(of: former, with: next), isLocal: false)))
     }
 
-    /// Replaces an older backup, or one that a wrong clock has dated. The other nodes find it with their next look at the map.
+    /// Records the time of a backup, if the recorded one is older or came from a wrong clock. Other nodes see it at their next poll.
     func noteBackup(millisecondsAgo age: UInt64) async throws(ExitFailure) {
         guard age < runtime.facts.backupAge?.milliseconds ?? .max else { return }
         let now = WallClock.microseconds() / 1000
@@ -45,7 +45,7 @@ struct MapTable: Sendable {
         try await values(of: [MapRows.directoryKey(of: node)], isLocal: false).values.first
     }
 
-    /// Records `id` as the node's directory, unless the map has one. Returns the recorded one.
+    /// Records `id` as the node's directory, unless the map already has one. Returns the recorded ID.
     func claimDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) -> String {
         let key = MapRows.directoryKey(of: node)
         if let recorded = try await directory(of: node) { return recorded }
@@ -73,7 +73,7 @@ struct MapTable: Sendable {
         if case .failed = reply { throw MapRows.failure(reply) }
     }
 
-    /// A compare-and-swap. The error says whether it may have happened.
+    /// A compare-and-swap of one row. An error says whether the write may have happened.
     func replace(row name: String, _ former: String?, with next: String) async -> Result<Bool, RequestError> {
         let key: Key = Array(name.utf8)
         let transaction = Transaction(

@@ -28,8 +28,8 @@ struct NodeConfiguration: Sendable {
         try checkMergesAreKept()
     }
 
-    /// A shard that an older file brings back would begin empty, and serve keys that are elsewhere. And nodes do not compare the
-    /// ranges of shards that were added.
+    /// Throws if the file's edits conflict with the map's shards. A shard that an outdated file brings back would start empty, and serve
+    /// keys that live elsewhere. Nodes also do not compare the ranges of shards that were added later.
     private func checkMergesAreKept() throws(ExitFailure) {
         guard let map = copy?.map, map.epoch > ClusterMap.firstEpoch, rows != map.rows,
             let agreed = try? map.rows.cluster(source: "the map"),
@@ -39,7 +39,8 @@ struct NodeConfiguration: Sendable {
         throw .configuration("\(path) does not fit the map, since \(blocker)")
     }
 
-    /// Only `decree apply` makes sure that a shard has no keys left. So the map has to remove a shard before a node's own file may.
+    /// Throws if `next` removes a shard that has a replica here and that the map has not removed yet. Only `decree apply` verifies that a
+    /// shard has no keys left.
     func checkRemovals(in next: ClusterDescription) throws(ExitFailure) {
         let kept: [ShardDescription] = next.removedShards.filter { ReplicaPaths.isReplica("\(directory)/\($0.folder)") }
         guard !kept.isEmpty else { return }
@@ -49,7 +50,8 @@ struct NodeConfiguration: Sendable {
             "\(shard.name) has a replica here, and may have keys: take its removed: out of this node's file, and let decree apply write it")
     }
 
-    /// Says which split or merge of the map this node does not run with. The first map changes no node, and a restored cluster has that one.
+    /// A message about a split or merge that is in `map` but not in this node's configuration, or nil. That can happen because the first
+    /// map changes no node, and a restored cluster starts with a first map.
     func missingMove(of map: ClusterMap) -> String? {
         guard rows != map.rows, let agreed = try? map.rows.cluster(source: "the map") else { return nil }
         let own = Dictionary((cluster.shards + cluster.removedShards).map { ($0.id, $0) }) { $1 }
@@ -63,10 +65,10 @@ struct NodeConfiguration: Sendable {
         }
     }
 
-    /// For `DECREE CONFIG`.
+    /// The cluster file as `DECREE CONFIG` shows it.
     var text: String { file.publicText(with: rows) }
 
-    /// The value that this node writes into an empty map. After the loss of the map, that is the node's copy.
+    /// The map that this node writes into an empty map table. If the cluster's map was lost, this is the node's copy.
     var firstMap: ClusterMap {
         if let map = copy?.map, map.epoch > ClusterMap.firstEpoch { map } else { ClusterMap(epoch: ClusterMap.firstEpoch, rows: rows) }
     }
@@ -97,8 +99,8 @@ struct NodeConfiguration: Sendable {
     /// Returns the configuration for a file that a client has sent.
     func changed(to sent: ParsedFile) throws(ExitFailure) -> NodeConfiguration {
         let next = try changed(to: sent.rows)
-        // A client must not choose the users, or which local files the node reads. The comparison is with the file on disk, since its users may have changed
-        // after the start.
+        // A client must not choose the users, or which local files the node reads. Compare with the file on disk, since its users may have
+        // changed after the start.
         let own = try ParsedFile(path: path)
         if own.hasAccess(of: sent) { return next }
         let lacksUsers: Bool = own.cluster.users != nil && sent.cluster.users == nil

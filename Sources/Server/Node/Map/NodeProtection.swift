@@ -3,7 +3,7 @@ import DecreeGateway
 import Foundation
 import Logging
 
-/// A node's part in the map's `ClusterProtection`: what it has to write there, and whether it has to refuse all clients.
+/// A node's side of the map's `ClusterProtection`: what the node must write there, and whether it must refuse all clients.
 struct NodeProtection {
     static let lockOutReason: String =
         "this node's files let everybody in, but its cluster is protected: give it the other nodes' users, or restart it with their tls"
@@ -12,13 +12,13 @@ struct NodeProtection {
     private let records: Protections
     private let log: Logger
     private(set) var isProtected: Bool = false
-    /// The node is about to be restarted with `clients: certified`. It has to let in `decree apply`, which asks for that.
+    /// Whether the node is about to restart with `clients: certified`. Until then it must admit `decree apply`, which requests the restart.
     var awaitsRestart: Bool = false
     /// A node without peers decides by itself, and need not wait for the map.
     var isAlone: Bool
-    /// The node has been protected, and has not told the map otherwise.
+    /// Whether the node was protected, and has not yet told the map otherwise.
     private var wasProtected: Bool
-    /// As last read from the map.
+    /// Whether the cluster's protection is in force, as last read from the map.
     private var isInForce: Bool
 
     init(node: String, isAlone: Bool, records: Protections, log: Logger) {
@@ -30,7 +30,7 @@ struct NodeProtection {
         isInForce = records.has(.clusterProtection)
     }
 
-    /// Whether the node has to refuse all clients. `users` have the changes of `ACL SETUSER`, which may give them a password.
+    /// Whether the node must refuse all clients. `users` include the changes made with `ACL SETUSER`, which may have set a password.
     func locksOut(_ users: Users) -> Bool { isInForce && !isProtected && !awaitsRestart && !(isAlone && wasProtected) && !users.needsLogin }
 
     /// The users that the gateway gets in place of `users`.
@@ -43,12 +43,12 @@ struct NodeProtection {
         record(.nodeProtection, true)
     }
 
-    /// The record that the map's row holds. A map that has begun again has no row, and the node's copy stands in for it.
+    /// Decodes the map's row. A map that was bootstrapped again has no row, so the node's copy is used instead.
     func decoded(_ row: String?) -> ClusterProtection {
         row.flatMap { try? JSONDecoder().decode(ClusterProtection.self, from: Data($0.utf8)) } ?? ClusterProtection(isInForce: isInForce)
     }
 
-    /// The record with this node's state. `all` are the names of the cluster's nodes.
+    /// Returns `found`, updated with this node's state. `all` lists the names of the cluster's nodes.
     func updating(_ found: ClusterProtection, of all: [String]) -> ClusterProtection {
         isProtected ? found.adding(node, of: all) : wasProtected ? found.releasing(node, of: all) : found
     }
@@ -56,7 +56,7 @@ struct NodeProtection {
     /// Whether `follow` would change nothing.
     func isCurrent(with found: ClusterProtection) -> Bool { isInForce == found.isInForce && wasProtected == isProtected }
 
-    /// Takes up a record that the map holds, and that has this node's state.
+    /// Adopts a record from the map that already reflects this node's state.
     mutating func follow(_ agreed: ClusterProtection) {
         guard !isCurrent(with: agreed) else { return }
         isInForce = agreed.isInForce

@@ -4,18 +4,18 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// Turns a stopped node's directory into that of a cluster without the other nodes (docs/internals/backups.md, "Going back").
+/// Converts a stopped node's directory into a single-node cluster (docs/internals/backups.md, "Going back").
 ///
-/// The new directory is made inside the old one. One rename decides that it counts, and a start finishes the rest.
+/// The new directory is built inside the old one. One rename commits the recovery, and the next start completes it.
 package struct NodeRecovery {
-    /// Makes the directory `new` of a node of `file` from the directory `old`. Returns lines for the operator.
+    /// Builds the directory `new`, for a node of `file`, from the directory `old`. Returns messages for the operator.
     package typealias Restore = (_ old: String, _ file: ParsedFile, _ node: String, _ new: String) throws(ExitFailure) -> [String]
 
     private let configuration: NodeConfiguration
 
-    /// Begins the name of the directory that keeps the files from before a recovery.
+    /// The name prefix of the directory that keeps the files from before a recovery.
     static let formerPrefix: String = "before-recovery."
-    /// The lost nodes may have had later epochs, and would not believe an earlier one that says that they are removed.
+    /// How far a recovery advances the epoch. The lost nodes may have seen later epochs, and would ignore their removal in an earlier one.
     static let epochsSkipped: Int = 1000
     private static let (unfinished, decided): (String, String) = ("recovery.part", ReplicaPaths.decidedRecovery)
 
@@ -23,7 +23,7 @@ package struct NodeRecovery {
         configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
     }
 
-    /// After a failure the directory is as it was.
+    /// Builds the new directory and commits the recovery. A failure leaves the directory unchanged.
     func prepare(_ restore: Restore) throws(ExitFailure) -> [String] {
         let directory: String = configuration.directory
         let rows: ClusterRows = rowsWithoutOthers
@@ -54,7 +54,7 @@ package struct NodeRecovery {
         return rows
     }
 
-    /// Exchanges the directories if a recovery has been decided, and returns where the former ones are.
+    /// Swaps in the new files if a recovery was committed. Returns the directory that now holds the previous ones.
     static func finish(in directory: String) throws(ExitFailure) -> String? {
         let ready: String = "\(directory)/\(decided)"
         guard ReplicaPaths.hasUnfinishedRecovery(directory) else { return nil }

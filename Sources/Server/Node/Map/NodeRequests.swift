@@ -5,7 +5,7 @@ import DecreeRouting
 import DecreeTransport
 import Synchronization
 
-/// The queue of a node's `MapFollower`. May be used on any thread.
+/// The event queue of a node's `MapFollower`. Thread-safe.
 final class NodeRequests: Sendable {
     enum Event: Sendable {
         case request(NodeRequest, answer: @Sendable (AdministrationReply) -> Void)
@@ -13,7 +13,7 @@ final class NodeRequests: Sendable {
         /// A peer's map says that this node has been removed.
         case removed(by: NodeID, epoch: UInt64)
         case called(by: UnknownCaller)
-        /// The node has taken up the users of its changed files.
+        /// The node has reloaded the users from its files.
         case usersChanged
     }
 

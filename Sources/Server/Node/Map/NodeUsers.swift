@@ -12,7 +12,7 @@ import Foundation
 import Logging
 import NIOCore
 
-/// A node's users: those of its files, with the changes that the map holds. The node keeps a copy of these, so that it starts with them.
+/// A node's users: those in its files, plus the ACL changes stored in the map. The node keeps a copy of the changes for its next start.
 actor NodeUsers {
     private let path: String
     private let version: UsersVersion
@@ -23,19 +23,20 @@ actor NodeUsers {
     private let log: Logger
     private var files: Users
     private var changes: UserChanges
-    /// The node does not know the map's users, so its gateway waits.
+    /// Whether the node does not know the map's users yet. The gateway waits meanwhile.
     private var isNew: Bool
-    /// The node has only its file, which may name shards that are gone. Its gateway waits for this too.
+    /// Whether the node has only its cluster file, which may name removed shards. The gateway waits for this too.
     private var awaitsShards: Bool
-    /// The cluster may have got users while this open node was down. Its gateway waits for the map, up to `protectionWaitMax`.
+    /// Whether the gateway waits for the map, up to `protectionWaitMax`, because the cluster may have gained users while this open node was
+    /// down.
     private var awaitsProtection: Bool
     private var lacksCopy: Bool
     private var wasLockedOut: Bool = false
-    /// The files ask for clients' certificates, and the node has started without that.
+    /// Whether the files require client certificates, but the node started without that requirement.
     private(set) var awaitsCertificates: Bool = false
 
     static let awaitedCertificatesText: String = "clients need no certificate until this node restarts: restart it, or run decree apply"
-    /// Other nodes' requests may come in between.
+    /// Limit on compare-and-swap attempts, which can lose to other nodes' requests.
     private static let attemptsMax: Int = 20
     /// After this time, an open cluster serves without its map.
     private static let protectionWaitMax: Duration = .seconds(1)
@@ -61,10 +62,11 @@ actor NodeUsers {
 
     static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/users.json" }
 
-    /// A node of an earlier release has only its copy of the map.
+    /// Whether the node has never seen the map's users. A node from an earlier release has a copy of the map, but none of the users.
     static func isNew(_ directory: String, hasMap: Bool) -> Bool { !hasMap && !FileLookup.mayExist(path(directory)) }
 
-    /// Nil if the node has no copy, and its replica of the map can't be read. That replica reports its own trouble.
+    /// Reads the node's copy of the ACL changes, or else those in its replica of the map. Returns nil if there is no copy and the replica
+    /// can't be read; the replica reports that error itself.
     static func copy(in directory: String) throws(ExitFailure) -> UserChanges? {
         guard FileLookup.mayExist(path(directory)) else { return try? replicated(in: directory) }
         guard FileManager.default.contents(atPath: path(directory)) != nil else { throw OutputFile.failure("read", path(directory)) }
@@ -74,7 +76,7 @@ actor NodeUsers {
         return copy
     }
 
-    /// The users of the node's replica of the map. The copy may be lost, and the users of the files alone may let everybody in.
+    /// Reads the ACL changes from the node's replica of the map. The copy may have been lost, and the files alone may admit everybody.
     private static func replicated(in directory: String) throws -> UserChanges {
         let folder = "\(directory)/\(ReplicaPaths.mapFolder)"
         guard ReplicaPaths.isReplica(folder) else { return UserChanges() }
@@ -84,7 +86,7 @@ actor NodeUsers {
         return texts.compactMap(decoded).reduce(UserChanges()) { $1.version > $0.version ? $1 : $0 }
     }
 
-    /// The event loop gets the users before another call can change them, so it ends with the newest.
+    /// Gives the current users to the gateway. They are queued on the event loop before another call can change them, so the newest win.
     private func useCurrent() async {
         guard !isNew else { return }
         let isLockedOut = isLockedOut
@@ -97,7 +99,7 @@ actor NodeUsers {
 
     func shardsAreKnown() async { if exchange(&awaitsShards, with: false) { await useCurrent() } }
 
-    /// Reads the map once a second, until the task is cancelled. A notice of the node that has changed it is usually sooner.
+    /// Polls the map once a second, until the task is cancelled. A notice from the node that made a change usually arrives sooner.
     func watch() async {
         async let _: Void = limitWaitForProtection()
         await useCurrent()
@@ -118,7 +120,7 @@ actor NodeUsers {
         let table = MapTable(runtime)
         guard let (stored, protectionRow) = try? await table.access(isLocal: isLocal) else { return false }
         if let stored { await follow(stored) }
-        // A map that has begun again lacks the changes, and new nodes would do without them.
+        // A map that was bootstrapped again lacks the changes. Write them back, or new nodes would not get them.
         if stored == nil, !isLocal, changes.version > 0 {
             guard case .success = await table.replace(row: MapTable.usersKey, nil, with: JSONText.of(changes)) else { return false }
         }
@@ -137,7 +139,7 @@ actor NodeUsers {
         return true
     }
 
-    /// The names of this node and of the peers that it hears, if they are a majority.
+    /// The names of this node and of the peers that it hears from. Nil unless they are a majority.
     private func runningMajority() async -> [String]? {
         let heard = await runtime.heardPeers()
         let all = passwordGuard.cluster.nodes
@@ -145,7 +147,7 @@ actor NodeUsers {
         return 2 * running.count > all.count ? running.map(\.name) : nil
     }
 
-    /// Writes this node's state into the map's row, and takes up the result. Returns false if the row has to be read again.
+    /// Writes this node's state into the map's row, and adopts the result. Returns false if the row must be read again.
     private func agree(onProtection row: String?, isLocal: Bool) async -> Bool {
         let found = protection.decoded(row)
         let next = protection.updating(found, of: passwordGuard.cluster.nodes.map(\.name))
@@ -157,7 +159,7 @@ actor NodeUsers {
         }
         let wasProtected = protection.isProtected
         switch await MapTable(runtime).replace(row: MapTable.protectionKey, row, with: JSONText.of(next)) {
-        // The node is protected or has been opened on purpose, so it may serve even if the map can't be written.
+        // The node is protected, or was opened on purpose, so it may serve even if the map can't be written.
         case .failure: return true
         case .success(false): return false
         case .success(true):
@@ -168,7 +170,7 @@ actor NodeUsers {
         }
     }
 
-    /// Throws if the node has let a client in before it knew the map, and refuses all clients now.
+    /// Throws if the node now refuses all clients. It may have admitted the caller before it knew the map.
     func checkClientsAreAdmitted() async throws(ExitFailure) {
         if isNew || awaitsProtection { _ = await refresh(isLocal: false) }
         if isLockedOut { throw .configuration(NodeProtection.lockOutReason) }
@@ -184,7 +186,7 @@ actor NodeUsers {
         try PasswordGuard(cluster, login: passwordGuard.login).checkRunning(with: files, users: changes.applied(to: files))
     }
 
-    /// Throws if these users must not replace those of the former files.
+    /// Throws if `next` must not replace the users from the previous files.
     func check(files next: Users) throws(ExitFailure) {
         let users = changes.applied(to: next)
         if let refusal = passwordGuard.refusal(ofChangeTo: users, from: changes.applied(to: files)) { throw .configuration(refusal) }
@@ -192,7 +194,7 @@ actor NodeUsers {
         try passwordGuard.checkRunning(with: next, users: users)
     }
 
-    /// Throws if the node must not start again with these files.
+    /// Throws if the node must not restart with these files.
     func check(files next: Users, of cluster: ClusterDescription) throws(ExitFailure) {
         try check(files: next)
         let users = changes.applied(to: next)
@@ -200,16 +202,17 @@ actor NodeUsers {
         try PasswordGuard(cluster, login: passwordGuard.login).checkRunning(with: next, users: users)
     }
 
-    /// Takes up what the cluster file says, even if its users are then refused.
+    /// Records whether the cluster file requires client certificates, even if its users are refused afterwards.
     func noteClusterFile(needsClientCertificates: Bool) {
         awaitsCertificates = needsClientCertificates && !passwordGuard.cluster.needsClientCertificates
         if awaitsCertificates { log.warning("\(Self.awaitedCertificatesText)") }
     }
 
-    /// - Parameter needsClientCertificates: what the files say. It holds from the next start on, which `decree apply` must be able to ask for.
+    /// - Parameter needsClientCertificates: the files' setting. It takes effect at the next restart, which `decree apply` must be able to
+    /// request.
     func use(files: Users, needsClientCertificates: Bool) async throws(ExitFailure) {
         try check(files: files)
-        // Until its next start the node asks for no certificate, so that setting must not end a lock-out.
+        // The node requires no certificate until it restarts, so this setting must not end a lock-out.
         protection.awaitsRestart = needsClientCertificates && !isLockedOut
         self.files = files
         protection.use(isProtected: !files.isOpen || passwordGuard.cluster.needsClientCertificates)
@@ -222,7 +225,7 @@ actor NodeUsers {
         log.warning("what ACL SETUSER or DELUSER has changed overrides the files for \(names), until ACL LOAD")
     }
 
-    /// Does nothing with changes that are no newer than the copy.
+    /// Applies and stores the map's ACL changes, unless they are not newer than the node's copy.
     private func follow(_ stored: String) async {
         guard let next = Self.decoded(stored), next.version > changes.version || lacksCopy else { return }
         lacksCopy = false
@@ -239,10 +242,10 @@ actor NodeUsers {
 
     private static func decoded(_ text: String) -> UserChanges? { try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) }
 
-    /// Nil asks only to read the map again.
+    /// Handles a request to change the users. A nil request only reads the map again.
     func reply(to request: UsersRequest?) async -> AdministrationReply {
         guard let request else { return await refresh(isLocal: false) ? .done : .refused("UNAVAILABLE the map does not answer") }
-        // The client was let in by the users of the files alone.
+        // The client was authenticated against the files alone, without the map's changes.
         if isNew, await !refresh(isLocal: false) || changes.version > 0 {
             return .refused("TRYAGAIN this node has only just got to know its users")
         }

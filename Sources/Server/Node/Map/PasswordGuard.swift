@@ -4,7 +4,7 @@ package import DecreeSharding
 
 /// Keeps a node from serving the network without a password by accident: at its start, by `ACL LOAD`, or by a change of its files.
 package struct PasswordGuard: Sendable {
-    /// The cluster as the node runs it now. It may have grown beyond loopback.
+    /// The cluster that the node currently runs with. It may have gained non-loopback addresses since the start.
     var cluster: ClusterDescription
     let login: LoginRule
 
@@ -13,7 +13,7 @@ package struct PasswordGuard: Sendable {
         self.login = login
     }
 
-    /// Why the cluster must not run with these files. Nil if it may. `users` are `files` with the changes of `ACL SETUSER`.
+    /// Why the cluster must not run with these files, or nil if it may. `users` is `files` plus the changes made with `ACL SETUSER`.
     package func refusal(ofRunningWith files: Users, users: Users) -> String? {
         guard login != .mayBeOpen, files.hasNoConfiguredUsers, !users.needsLogin, let address = cluster.exposedAddress else { return nil }
         return "the cluster file has no users, so everybody who reaches \(address) could read and write: add 'users: |', and below it "
@@ -24,7 +24,7 @@ package struct PasswordGuard: Sendable {
         if let refusal = refusal(ofRunningWith: files, users: users) { throw .configuration(refusal) }
     }
 
-    /// The error for `ACL LOAD`. Nil if the users of the files may replace the current ones. It may look up the nodes' names.
+    /// The error for `ACL LOAD`, or nil if the files' users may replace the current ones. May do DNS lookups.
     package func refusal(ofLoading files: Users, over current: Users) -> String? {
         guard opens(files, over: current) else {
             return current.needsLogin ? refusal(ofRunningWith: files, users: files).map { "ERR \($0)" } : nil
@@ -36,15 +36,16 @@ package struct PasswordGuard: Sendable {
         }
     }
 
-    /// Why the node does not take up changed files that would give it the users `next`. Nil if it does. Loopback is no exception, since the
-    /// same files may be about to give the node other addresses.
+    /// Why the node refuses changed files that would give it the users `next`, or nil if it accepts them. This also applies on loopback,
+    /// since the same files may be about to give the node other addresses.
     package func refusal(ofChangeTo next: Users, from current: Users) -> String? {
         guard opens(next, over: current) else { return nil }
         return "the node's files have lost its password, so everybody could read and write: add 'users: |' and below it "
             + "'user default on password-env=DECREE_PASSWORD ~* &* +@all' to each cluster file, or start the node with --no-password"
     }
 
-    /// A single node needs `--no-password` even for files that say `nopass`, unlike a node with a cluster file.
+    /// Whether `next` would drop a single node's password. Unlike a node with a cluster file, a single node needs `--no-password` for that,
+    /// even if its files say `nopass`.
     private func opens(_ next: Users, over current: Users) -> Bool {
         login == .keepsPassword && current.needsLogin && !next.needsLogin && !cluster.needsClientCertificates
     }

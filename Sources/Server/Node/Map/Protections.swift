@@ -4,8 +4,8 @@ import DecreeSharding
 import DecreeStorage
 import Glibc
 
-/// What has kept strangers out of a node so far. A running node does not drop a protection that its files lose by mistake, and with this
-/// record neither does its next start (docs/security.md, "Dropping a protection").
+/// Records which protections, such as users and TLS, a node has had. A running node keeps a protection that is removed from its files by
+/// mistake, and this record makes its next start notice too (docs/security.md, "Dropping a protection").
 ///
 /// Each protection is an empty file in the node's directory, so a full disk or a damaged block can't change the record.
 struct Protections: Sendable {
@@ -22,8 +22,9 @@ struct Protections: Sendable {
 
     let directory: String
 
-    /// Throws if the node would lose a protection although its files do not say so. `users` are `files` with the changes of `ACL SETUSER`.
-    /// - Parameter hasHadUsers: what a running node remembers. Its record may have failed.
+    /// Throws if the node would lose its users although its files do not explicitly allow open access. `users` is `files` plus the changes
+    /// made with `ACL SETUSER`.
+    /// - Parameter hasHadUsers: what a running node remembers, in case writing the record failed.
     func checkUsers(files: Users, users: Users, hasHadUsers: Bool = false) throws(ExitFailure) {
         guard files.hasNoConfiguredUsers, !users.needsLogin, hasHadUsers || has(.users) else { return }
         throw refusal(

@@ -7,8 +7,8 @@ import DecreeStorage
 import DecreeTransport
 import Foundation
 
-/// A node whose cluster file is from before its cluster grew, and whose directory is new or as old, is a cluster of its own. It finds that out
-/// when one of the later nodes dials it (docs/internals/bootstrap.md, "A second cluster").
+/// Detects that this node has formed a second cluster. That happens if its cluster file predates the cluster's growth, and its directory is
+/// empty or equally old. The node finds out when a node that was added later dials it (docs/internals/bootstrap.md, "A second cluster").
 struct SecondCluster {
     private let configuration: NodeConfiguration
     private let caller: UnknownCaller
@@ -19,14 +19,14 @@ struct SecondCluster {
         guard !wasMember, !Self.has(caller.node, configuration.rows) else { return nil }
         let isAlone: Bool = configuration.cluster.nodes.count == 1
         if caller.cluster != 0, caller.cluster == caller.ownCluster {
-            // Only a single node has to take part in each growth of its cluster. So its directory is an older copy.
+            // A cluster can't grow without its only node, but can without one of several. So a single node's directory must be an old copy.
             guard isAlone else { return nil }
         } else if ledgers.contains(where: { $0.origin != .empty }) {
             return nil
         } else if isAlone {
             guard caller.cluster != 0 || caller.mapEpoch > ClusterMap.firstEpoch else { return nil }
         } else {
-            // The caller's cluster has never grown, so this file is no earlier one of it.
+            // The caller's cluster has never grown, so this node's file is not an earlier version of its file.
             guard caller.mapEpoch != ClusterMap.firstEpoch else { return nil }
             guard caller.cluster != 0, caller.ownCluster != 0, configuration.copy?.map.epoch ?? 0 <= ClusterMap.firstEpoch else {
                 return nil
@@ -37,12 +37,12 @@ struct SecondCluster {
         self.caller = caller
     }
 
-    /// Only the ledgers of first members say whether their groups were restored. A node that has joined later has founded nothing.
+    /// Whether any replica is a founding member. Only their ledgers say whether a group was restored: a later node founded no group.
     private static func hasFirstMember(in directory: String) -> Bool {
         ((try? ReplicaPaths.all(in: directory)) ?? []).contains { (try? StoredReplica(directory: $0))?.isVotingBootstrapMember == true }
     }
 
-    /// A removed node counts too.
+    /// Whether `rows` know the node, even as removed.
     static func has(_ node: NodeID, _ rows: ClusterRows) -> Bool {
         rows.removedNodes[node] != nil || (try? rows.cluster(source: "the map"))?.node(node) != nil
     }
@@ -59,7 +59,7 @@ struct SecondCluster {
             """
     }
 
-    /// Without the mark, each restart would serve again until the next call.
+    /// Writes the marker file. Without it, the node would serve after each restart until a peer dials it again.
     func mark() throws(ExitFailure) { try OutputFile.write(advice + "\n", to: Self.markPath(configuration.directory)) }
 
     static func checkIsUnmarked(_ directory: String) throws(StorageError) {

@@ -7,7 +7,7 @@ struct ClusterPicture: Codable, Hashable, Sendable {
         var datacenter: String
         var client: String
         var version: String?
-        /// Since when it has not answered; nil while it answers.
+        /// When the node stopped answering. Nil while it answers.
         var silentSince: String?
         /// Why its numbers are missing.
         var error: String?
@@ -18,11 +18,11 @@ struct ClusterPicture: Codable, Hashable, Sendable {
     struct Shard: Codable, Hashable, Sendable {
         var name: String
         var keys: String
-        /// The leader's name, as the node that leads says it.
+        /// The leader's name, as reported by the leader itself.
         var leader: String?
-        /// How many keys it has, and their size, in words.
+        /// The key count and size, formatted for display.
         var size: String?
-        /// Its `reads` setting in words, unless that is the default.
+        /// The `reads` setting, formatted for display. Nil for the default.
         var reads: String?
         /// In the order of the nodes.
         var replicas: [Replica]
@@ -32,7 +32,7 @@ struct ClusterPicture: Codable, Hashable, Sendable {
         var node: String
         var isLeader: Bool
         var holdsReadLease: Bool
-        /// What the replica does, in words.
+        /// The replica's state, formatted for display.
         var state: String
         /// How many chosen slots it lacks.
         var lag: UInt64
@@ -41,7 +41,7 @@ struct ClusterPicture: Codable, Hashable, Sendable {
     }
 
     var cluster: String
-    /// The node that has made this picture.
+    /// The node that built this model.
     var node: String
     var nodes: [Node]
     var shards: [Shard]
@@ -51,7 +51,7 @@ struct ClusterPicture: Codable, Hashable, Sendable {
 }
 
 extension ClusterPicture {
-    /// `downSince` and `traffic` are by the node's name.
+    /// `downSince` and `traffic` are keyed by node name.
     init(_ status: ClusterStatus, seenFrom node: String, downSince: [String: String], traffic: [String: NodeTraffic]) {
         cluster = status.cluster
         self.node = node
@@ -64,7 +64,8 @@ extension ClusterPicture {
         shards = status.shardNames.enumerated().map { ordinal, name in
             let row = status.row(ordinal)
             let leader = row.nodes.lazy.compactMap { $0.status?.shards.first }.first { $0.role == "leader" }
-            // The leader's view is consistent. The nodes report at different times, so one of them would always seem to lag.
+            // Take the lag from the leader's view, which is consistent. The nodes report at different times, so one would always seem to
+            // lag.
             let replicas = row.nodes.map { node in
                 let shard = node.status?.shards.first
                 return Replica(

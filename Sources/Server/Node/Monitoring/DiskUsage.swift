@@ -6,7 +6,7 @@ import Synchronization
 /// Caches the sizes of a node's files. A disk that hangs blocks only the scanning thread, and callers get the last result.
 final class DiskUsage: Sendable {
     struct Sizes: Sendable {
-        /// By the shard's name.
+        /// Keyed by shard name.
         var replicas: [String: ReplicaSizes] = [:]
         var freeBytes: UInt64?
         var readers = LongReaders()
@@ -18,7 +18,7 @@ final class DiskUsage: Sendable {
         var nextScan = DispatchTime.now()
     }
 
-    /// The log names a reader, although nobody asks for the status.
+    /// The interval of background scans, which log long readers even if nobody asks for the status.
     private static let unaskedInterval = DispatchTimeInterval.seconds(2)
 
     private let directory: String

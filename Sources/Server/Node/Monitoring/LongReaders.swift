@@ -2,17 +2,17 @@ package import DecreeStorage
 
 /// Finds the programs whose open transactions make a write-ahead log grow.
 package struct LongReaders: Sendable {
-    /// Linux does not show the locks of other containers. Nothing but a reader makes a log this long.
+    /// The WAL size above which a reader is assumed, even if no lock is visible. Linux does not show the locks of other containers.
     private static let unexplainedBytes: UInt64 = 1 << 30
 
-    /// A sentence for each shard with such a reader.
+    /// A description of the long readers, by shard name.
     package private(set) var byShard: [String: String] = [:]
-    /// The readers of each file at the last look. Most queries are over by the next one.
+    /// The readers of each file at the previous scan. Most queries finish before the next one.
     private var holders: [String: [LockHolder]] = [:]
 
     package init() {}
 
-    /// `longLogs` has the lengths of each shard's long logs, by the paths of their files. Returns the shards that have got a reader.
+    /// Updates the readers, and returns the shards that newly have one. `longLogs` has each shard's oversized WAL sizes, by database path.
     package mutating func look(at longLogs: [String: [String: UInt64]], holders find: (_ path: String) -> [LockHolder]) -> [String] {
         let former = exchange(&self, with: LongReaders())
         for (shard, logs) in longLogs {

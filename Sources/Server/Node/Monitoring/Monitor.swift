@@ -33,7 +33,7 @@ final class Monitor {
     private let runtime: NodeRuntimeHandle
 
     private var latest: (future: EventLoopFuture<NodeReport>, askedAt: NIODeadline)?
-    /// The last request to the node's event loop.
+    /// The latest report request to the node's event loop.
     private var collected: EventLoopFuture<NodeReport>
     /// The last check of readiness. Requests share it while it runs, and for the rest of `reportAge`.
     private var checked: (future: EventLoopFuture<Blockers>, sharedUntil: NIODeadline)?
@@ -41,7 +41,7 @@ final class Monitor {
     private var isStopped = false
     private var latestPicture: (future: EventLoopFuture<ClusterPicture>, askedAt: NIODeadline)?
     private var history = TrafficHistory()
-    /// Since when a peer has not answered this node, by its name.
+    /// When each silent peer stopped answering, by node name.
     private var downSince: [String: String] = [:]
 
     init(cluster: ClusterDescription, node: NodeDescription, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, eventLoop: any EventLoop) {
@@ -53,13 +53,13 @@ final class Monitor {
         collected = eventLoop.makeFailedFuture(ChannelError.eof)
     }
 
-    /// Takes samples from now on.
+    /// Starts periodic sampling.
     func start() {
         sample()
         eventLoop.assumeIsolated().scheduleTask(in: .seconds(Int64(TrafficHistory.stepSeconds))) { [weak self] in self?.start() }
     }
 
-    /// Stops asking the node, and waits for its last reply, which needs this event loop.
+    /// Stops requesting reports, and waits for the last reply, which needs this event loop.
     func stop() -> EventLoopFuture<Void> {
         isStopped = true
         return EventLoopFuture.andAllComplete(
@@ -155,7 +155,7 @@ final class Monitor {
         NodeDocument(status: redacted(report.status), traffic: history.report(shardNames: report.status.shards.map(\.name)))
     }
 
-    /// A reader sees the shards' ranges if it has logged in, or if any client may ask for them.
+    /// Removes key names from the status. Shard ranges stay if the reader had to log in, or if any client may query them anyway.
     private func redacted(_ status: StatusDocument) -> StatusDocument {
         let isPublic = parts.facts.users.allowsStatusCommand(to: nil) && !cluster.needsClientCertificates
         return status.withoutKeyNames(keepingRanges: cluster.settings.monitoring == .users || isPublic)

@@ -11,7 +11,7 @@ struct MonitoringPort {
     /// The time between two attempts to open the port.
     private static let retryInterval = TimeAmount.seconds(10)
 
-    /// The file descriptors for HTTP clients, and for requests to the other nodes.
+    /// How many file descriptors HTTP clients and requests to the other nodes may use.
     static func filesMax(nodes: Int) -> Int { HTTPLimits().connectionsMax + nodes }
 
     private let server: HTTPServer
@@ -33,7 +33,7 @@ struct MonitoringPort {
         open(at: node.listening(for: address), isFirst: true, parts.log)
     }
 
-    /// Nodes show their certificates instead of a password. The checks of a supervisor need neither.
+    /// The port's access rules. Nodes authenticate by certificate instead of by password. Health checks need neither.
     private static func access(_ parts: NodeParts, _ peers: PeerNames) -> HTTPAccess? {
         let level: ClusterSettings.Monitoring = parts.groups.cluster.settings.monitoring
         guard level != .open else { return nil }
@@ -51,7 +51,7 @@ struct MonitoringPort {
         server.eventLoop.execute { [monitor] in monitor.value.cluster = cluster }
     }
 
-    /// The node's event loop must still run.
+    /// Call this while the node's event loop is still running.
     func stop() async {
         try? await server.eventLoop.flatSubmit { [monitor] in monitor.value.stop() }.get()
         await server.stop()

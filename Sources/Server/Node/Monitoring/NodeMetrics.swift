@@ -63,7 +63,8 @@ struct NodeMetrics {
         let shards = [(String?.none, Int?.none)] + status.shards.enumerated().map { ($1.name, $0) }
         let all = (status.shards.count > CommandLatencyMetrics.shardsWithOwnHistogramsMax ? Array(shards.prefix(1)) : shards).flatMap {
             name, ordinal in
-            // A histogram has to be there before its first command, or Prometheus does not see it rise. Few clients run scripts.
+            // A histogram must exist before its first command, or Prometheus misses the increase. Few clients run scripts, so only reads
+            // and writes get empty histograms.
             CommandLatencyClass.allCases.filter { [.read, .write].contains($0) || times.histogram($0, shard: ordinal).count > 0 }.map {
                 kind in
                 MetricsText.Sample(times.histogram(kind, shard: ordinal), ("kind", "\(kind)"), ("shard", name ?? ""))
@@ -134,7 +135,7 @@ struct NodeMetrics {
         func each(_ value: (StatusDocument.Shard) -> Double?) -> [MetricsText.Sample<Double>] {
             status.shards.compactMap { shard in shard.hasReplica ? value(shard).map { .init($0, ("shard", shard.name)) } : nil }
         }
-        // A replica that is closed has no other samples. Without these, no alert would notice it.
+        // A closed replica has no other samples. Without these zeros, no alert would fire for it.
         let closed: [MetricsText.Sample<Double>] = status.shards.filter { $0.stoppedByDamage != nil || $0.isCheckingTable == true }
             .map { .init(0, ("shard", $0.name)) }
         metrics.gauge(
@@ -289,7 +290,7 @@ extension ReplicaSizes {
 }
 
 extension ShardQueueLengths {
-    /// By name. The numbers are elements, not bytes.
+    /// Queue lengths by name, in elements and not bytes.
     fileprivate var queues: [(String, Int)] {
         [
             ("proposals", queuedProposals), ("reads", readsWaitingAtReplica), ("ledger_reads", ledgerReadsForPeers),

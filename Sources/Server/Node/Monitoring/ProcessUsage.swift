@@ -8,7 +8,7 @@ struct ProcessUsage: Hashable, Sendable {
     var processorSeconds: Double
     var virtualBytes: Double
     var residentBytes: Double
-    /// Since 1970.
+    /// The process's start time, in seconds since 1970.
     var startSeconds: Double
     var openFiles: Int
     var openFilesMax: Double
@@ -16,7 +16,7 @@ struct ProcessUsage: Hashable, Sendable {
     /// Nil if /proc can't be read.
     static func read() -> ProcessUsage? {
         guard let statistics = text("/proc/self/stat"), let system = text("/proc/stat") else { return nil }
-        // The program's name, in parentheses, may hold blanks. The fields after it begin with the third of proc(5).
+        // The program's name, in parentheses, may contain spaces. The first field after it is field 3 of proc(5).
         let fields = (statistics.split(separator: ")").last ?? "").split(separator: " ").map { Double($0) ?? 0 }
         let bootLine = system.split(separator: "\n").first { $0.hasPrefix("btime ") }
         guard fields.count > 21, let bootSeconds = bootLine.flatMap({ Double($0.dropFirst(6)) }) else { return nil }
@@ -31,7 +31,7 @@ struct ProcessUsage: Hashable, Sendable {
             openFilesMax: Double(limits.rlim_cur))
     }
 
-    /// The process in the sections of `INFO`, by Redis's names.
+    /// The process's fields for `INFO`, under Redis's names.
     static var sections: [(section: String, fields: [(String, String)])] {
         let server = [
             ("process_id", String(getpid())), ("arch_bits", String(UInt.bitWidth)), ("os", "Linux"), ("multiplexing_api", "epoll"),
@@ -44,7 +44,7 @@ struct ProcessUsage: Hashable, Sendable {
         return [("Server", server), ("Memory", memoryFields), ("CPU", processor)]
     }
 
-    /// Unlike `read`, this takes no longer with many open files.
+    /// Unlike `read`, this does not slow down with the number of open files.
     private static var memoryFields: [(String, String)] {
         let pageBytes: Int = sysconf(Int32(_SC_PAGESIZE))
         let residentPages: Int = text("/proc/self/statm")?.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0

@@ -2,12 +2,12 @@ import DecreePaxos
 package import DecreeSharding
 package import DecreeStatus
 
-/// Whether a node serves every key, for `/ready`. Its status can show that it reaches a shard, but not that it serves none of that shard's keys:
-/// another node's replica may answer, or the keys may be in another shard. So a read decides wherever the status leaves a doubt.
+/// Decides for `/ready` whether a node serves every key. The status can prove that the node reaches a shard, but not the opposite: another
+/// node's replica may answer, or the keys may be in another shard. So wherever the status leaves a doubt, a test read decides.
 package enum Readiness {
     /// What keeps a node from serving some keys.
     package struct Gaps: Sendable {
-        /// The shards that have not answered a read.
+        /// The shards that did not answer the test read.
         let shards: [(name: String, doubt: String)]
         let awaitsUsers: Bool
 
@@ -24,9 +24,9 @@ package enum Readiness {
 
     static let readTimeout: TimeSpan = .milliseconds(1500)
 
-    /// Why the node may not reach a shard's leader, by the shard's name.
+    /// The reasons why the node might not reach each shard's leader, by shard name.
     package static func doubts(_ status: StatusDocument, settings: ClusterSettings) -> [String: String] {
-        // A short bound on staleness is for single reads. It would be reached now and then in a healthy cluster.
+        // A short staleness bound is meant for individual reads. A healthy cluster would exceed it now and then, so allow at least 1 s.
         let ageMax: Int64 = max(Int64(settings.stalenessMax.milliseconds), 1000)
         return status.shards.reduce(into: [:]) { $0[$1.name] = doubt($1, status, ageMax: ageMax) }
     }
@@ -60,6 +60,6 @@ package enum Readiness {
 }
 
 extension StatusDocument.Peer {
-    /// Heartbeats may pass as datagrams, while commands need streams.
+    /// Whether TCP works in both directions. Heartbeats can travel over UDP, but commands need TCP.
     var hasStreams: Bool { path != "down" && reachesByTCP != false && hearsByTCP != false }
 }

@@ -65,7 +65,7 @@ final class StatusSource: NodeDescriber {
 
     func resetStatistics() { parts.storage.expiredTotals.reset() }
 
-    /// The ledgers stand for Redis's append-only file.
+    /// The node's fields for `INFO`. The ledgers are reported as Redis's append-only file.
     private func nodeSections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
         let expired: ExpiredCounts = parts.storage.expiredTotals.counts
         let ledgerBytes: UInt64 = parts.disk.sizes.replicas.values.reduce(0) { $0 + $1.ledgerBytes + $1.ledgerWALBytes }
@@ -80,9 +80,9 @@ final class StatusSource: NodeDescriber {
     }
 
     private static func sections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
-        // Every node takes writes.
+        // Report the role as master, since every node accepts writes.
         var replication = [("role", "master"), ("connected_slaves", "0"), ("repl_backlog_active", "0")]
-        // Lettuce reads from no replica whose offset is 0. A node without shards passes reads on.
+        // Lettuce does not read from a replica whose offset is 0, but even a node without shards can forward reads.
         let offset: UInt64 = max(document.shards.reduce(0) { $0 + $1.appliedUpTo }, 1)
         replication.append(("master_repl_offset", String(offset)))
         replication += [("cluster", document.cluster), ("node", document.node), ("datacenter", document.datacenter)]
@@ -101,7 +101,7 @@ final class StatusSource: NodeDescriber {
         return ProcessUsage.sections + [("Replication", replication), ("Stats", [("forwarded_reads", String(forwarded))])]
     }
 
-    /// What `/metrics` and the page need besides the status.
+    /// Collects the status, and what else `/metrics` and the status page need.
     func report(of gateway: Gateway, completion: @escaping (NodeReport) -> Void) {
         gather { document, loads in gateway.collectStatistics { completion(NodeReport(status: document, loads: loads, gateway: $0)) } }
     }

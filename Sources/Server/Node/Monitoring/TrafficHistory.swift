@@ -8,7 +8,7 @@ package struct TrafficHistory {
         let metrics: CommandLatencyMetrics
         let time: NIODeadline
 
-        /// Divides by the time that has really passed, since a sample may come from a cached report, or be left out.
+        /// Divides by the actual elapsed time, since a sample may come from a cached report, or be skipped.
         func rate(since earlier: Sample, of histogram: (CommandLatencyMetrics) -> DurationHistogram) -> NodeTraffic.Rate {
             NodeTraffic.Rate(histogram(metrics).since(histogram(earlier.metrics)), seconds: Double((time - earlier.time).nanoseconds) / 1e9)
         }
@@ -17,7 +17,7 @@ package struct TrafficHistory {
     /// The usual time between two samples.
     static let stepSeconds = 5
     private static let samplesMax = 10 * 60 / stepSeconds + 1
-    /// What is shown for a single shard covers this many steps: one minute.
+    /// How many steps the per-shard figures cover: one minute.
     private static let recentSteps = 12
 
     private var samples: [Sample] = []
@@ -45,7 +45,7 @@ package struct TrafficHistory {
     }
 }
 
-/// A node's part of the cluster's traffic, as its page and those of the other nodes show it.
+/// One node's traffic, as shown on the status pages of all nodes.
 package struct NodeTraffic: Codable, Hashable, Sendable {
     package struct Rate: Codable, Hashable, Sendable {
         package var commandsPerSecond = 0.0
@@ -54,11 +54,11 @@ package struct NodeTraffic: Codable, Hashable, Sendable {
     }
 
     var stepSeconds = 0
-    /// The oldest is the first.
+    /// Oldest first.
     package var steps: [Rate] = []
-    /// Of the last minute.
+    /// The rate over the last minute.
     package var recent = Rate()
-    /// Of the last minute, by the shard's name.
+    /// The rates over the last minute, by shard name.
     package var shards: [String: Rate] = [:]
 }
 

@@ -32,7 +32,7 @@ struct AccessFiles: Sendable {
         firstCertificateStamps = (encryption?.paths ?? []).map(FileStamp.init)
     }
 
-    /// Reads a node's certificates and users. An error in them ends the command.
+    /// Reads a node's certificates and users. An error in them is a configuration failure.
     static func read(
         _ configurationPath: String, _ cluster: ClusterDescription, _ node: NodeDescription
     ) throws(ExitFailure) -> (files: AccessFiles, users: Users) {
@@ -42,12 +42,12 @@ struct AccessFiles: Sendable {
         } catch { throw .configuration("\(error)") }
     }
 
-    /// The warning for a cluster that asks for no password.
+    /// The warning for a cluster that requires no password.
     static func openText(_ node: NodeDescription) -> String { "everybody who reaches \(node.client) may read and write everything" }
 
     static let lockOutText = "no user can log in, so every client and tool is refused: add a user that is on and has a password"
 
-    /// Warns of what is valid in the cluster file, the users' file and the passwords, but is probably a mistake.
+    /// Warnings about what is valid but probably a mistake in the cluster file, the users file and the passwords.
     static func warnings(of cluster: ClusterDescription, at configurationPath: String) -> [String] {
         var paths = [configurationPath]
         if case .file(let name)? = cluster.users { paths.append(path(name, besides: configurationPath)) }
@@ -55,7 +55,7 @@ struct AccessFiles: Sendable {
         return invisible.map(\.description) + ((try? UsersText(of: cluster, at: configurationPath))?.passwordWarnings ?? [])
     }
 
-    /// Refuses `true` or `false` in the place of a path, unless a file of that name exists: earlier releases advised making one.
+    /// Refuses `true` or `false` where a path is expected, unless a file of that name exists: earlier releases advised creating one.
     static func refuseSwitchWord(_ name: String, of field: String, naming subject: String, in configurationPath: String)
         throws(ConfigurationProblem)
     {
@@ -69,7 +69,8 @@ struct AccessFiles: Sendable {
         URL(fileURLWithPath: path, relativeTo: URL(fileURLWithPath: configurationPath).deletingLastPathComponent()).path
     }
 
-    /// Nodes ask each other's HTTP ports, and show their certificates there. A single node asks nobody.
+    /// Why the `monitoring` setting can't work without `tls`, or nil. Nodes query each other's HTTP ports, and authenticate there by
+    /// certificate. A single node has no peers to query.
     static func monitoringProblem(of cluster: ClusterDescription) -> String? {
         guard cluster.encryption == nil else { return nil }
         switch cluster.settings.monitoring {
@@ -89,15 +90,15 @@ struct AccessFiles: Sendable {
 
     /// The result of a reload.
     enum Change: Sendable {
-        /// The cluster file has been read again. Its users follow, unless they have a problem.
+        /// The cluster file was reloaded. A `users` change follows, unless the users are invalid.
         case clusterFile(needsClientCertificates: Bool)
         case users(Users, needsClientCertificates: Bool, warnings: [String])
         case certificates
         case problem(String)
     }
 
-    /// Polls the files every second, until the task is cancelled. If a file can't be read, the node keeps what it had.
-    /// `clusterFile` is from before the node read that file.
+    /// Polls the files every second, until the task is cancelled. If a file can't be read, the node keeps its previous contents.
+    /// `clusterFile` must have been taken before the node read that file.
     func watch(since clusterFile: FileStamp, _ changed: @Sendable (Change) async -> Void) async {
         var userStamps = [clusterFile] + firstUserStamps
         var certificateStamps = firstCertificateStamps
@@ -111,7 +112,7 @@ struct AccessFiles: Sendable {
                 } catch { await changed(.problem("the certificates stay as they were: \(error)")) }
             }
             guard userStamps.contains(where: \.isOutdated) else { continue }
-            // The stamps come first, so the next round notices a change during the read.
+            // Take the stamps before reading, so that the next poll notices a change made during the read.
             userStamps = [FileStamp(configurationPath)]
             do throws(ConfigurationProblem) {
                 let cluster = try ClusterFile.load(path: configurationPath)
@@ -123,7 +124,7 @@ struct AccessFiles: Sendable {
         }
     }
 
-    /// The users' file and the files of passwords.
+    /// The paths of the users file and of the password files.
     private static func pathsOfUsers(of cluster: ClusterDescription, at configurationPath: String) -> [String] {
         var paths: [String] = []
         if case .file(let name)? = cluster.users { paths.append(Self.path(name, besides: configurationPath)) }
@@ -131,7 +132,7 @@ struct AccessFiles: Sendable {
     }
 }
 
-/// Changes when a file is replaced or modified.
+/// A file's inode, size and modification time. It changes when the file is replaced or modified.
 struct FileStamp: Hashable {
     private let path: String
     private let numbers: [Int]

@@ -3,7 +3,7 @@ import DecreeStatus
 import Foundation
 import Logging
 
-/// Logs what is wrong with a node's certificate, and its remaining days once they are few.
+/// Logs problems with the node's certificate, and warns when it is about to expire.
 struct CertificateWatch: Sendable {
     private let encryption: Encryption
     private let log: Logger
@@ -13,7 +13,7 @@ struct CertificateWatch: Sendable {
         self.log = log
     }
 
-    /// Until the task is cancelled. A line comes again when its text or the certificate changes.
+    /// Runs until the task is cancelled. A message is logged again only when its text or the certificate changes.
     func run() async {
         var checked: CertificateExpiry? = nil
         var logged: [String] = []

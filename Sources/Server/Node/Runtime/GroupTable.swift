@@ -13,9 +13,9 @@ package final class GroupTable {
     private(set) var servers: [ShardServer?] = []
     /// Nil for the groups of other loops.
     var accesses: [ShardAccess?] = []
-    /// The groups whose replicas are closed, to check or rebuild a table. A start may leave some so.
+    /// The groups whose replicas are closed for a table check or rebuild. Some may already be in this state at startup.
     var reopening: Set<Int> = []
-    /// The transport reports only changes, and a replica may be added later.
+    /// The peers with TCP connections. Kept for replicas that are added later, since the transport reports only changes.
     package var nodesWithStreams: [NodeID]?
     /// Kept for the replicas that are added later. See `ShardHost.mapIsKnown`.
     var knowsMap = false
@@ -37,21 +37,21 @@ package final class GroupTable {
 
     func owns(_ ordinal: Int) -> Bool { groups.owners[ordinal] == loopIndex }
 
-    /// Storage may already have completions for the server. The server gets them with its first piece of work.
+    /// Installs or clears a group's server. Storage may already have completions for it, which it gets before its first work.
     func set(_ server: ShardServer?, at ordinal: Int) {
         servers[ordinal] = server
         if let nodesWithStreams { server?.connectedPeersChanged(with: nodesWithStreams) }
         if knowsMap { server?.clusterMapBecameKnown(isDirectoryClaimed: isDirectoryClaimed) }
     }
 
-    /// Calls `toServer` if the group's replica has to get the envelope.
+    /// Calls `toServer` if the group has a replica here, and otherwise passes the envelope to its `ShardAccess`.
     package func dispatch(_ envelope: Envelope, _ ordinal: Int, toServer: () -> Void) {
         guard servers[ordinal] == nil else { return toServer() }
-        // A new group begins once all other nodes say that they have no replica. A removed one must not begin again.
+        // A new group bootstraps once all other nodes reply that they have no replica. A removed group must not bootstrap again.
         if !groups.isRemoved(ordinal), !reopening.contains(ordinal) { accesses[ordinal]?.received(envelope) }
     }
 
-    /// Calls `toServer` if the group's replica has to get the message.
+    /// Calls `toServer` if the group has a replica here, and otherwise passes the message to its `ShardAccess`.
     package func dispatch(_ message: ServiceMessage, from node: NodeID, _ ordinal: Int, toServer: () -> Void) {
         if servers[ordinal] == nil { accesses[ordinal]?.received(message, from: node) } else { toServer() }
     }

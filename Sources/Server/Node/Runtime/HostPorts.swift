@@ -5,17 +5,17 @@ package import DecreeSQLite
 package import DecreeSharding
 import DecreeStorage
 
-/// What a `ShardHost` needs from its process: timers, files and the parts of a server. `LoopReplicas` implements it for a real node, and the
-/// simulator for a simulated one. Ordinals are those of `NodeGroups`. Completions run on the host's event loop.
+/// What a `ShardHost` needs from its process: timers, files and the parts of a server. `LoopReplicas` implements it for a real node, and
+/// the simulator for a simulated one. Ordinals are those of `NodeGroups`. Completions run on the host's event loop.
 package protocol HostPort: AnyObject {
-    /// The clock that `after` follows.
+    /// The clock that `after` uses.
     var now: Instant { get }
     func after(_ span: TimeSpan, _ body: @escaping () -> Void)
 
     /// Nil unless the replica's files are open.
     func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer?
     func makeAccess(settings: ShardServer.Settings) -> ShardAccess
-    /// What the router gets for an executor of this loop. The simulator wraps it, so that it ends with its process.
+    /// The executor that the router gets for a shard of this loop. The simulator wraps it, so that it dies with its process.
     func executor(for shard: ShardAccess) -> any CommandExecutor
     /// Runs `work` on the group's server, if there is one, after its pending storage completions.
     func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void)
@@ -24,12 +24,12 @@ package protocol HostPort: AnyObject {
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     /// Stops the timers of a closed server, and closes its files.
     func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ClosingCause, completion: @escaping () -> Void)
-    /// Opens them again. A failure that `ReopeningResult` does not cover ends the process, as it would end a start.
+    /// Reopens a closed replica's files. A failure that `ReopeningResult` does not cover ends the process, as it would at startup.
     func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (ReopeningResult) -> Void)
     func canSetAside(_ shard: ShardDescription) -> Bool
     /// Stops the timers of a closed server, and deletes its files or sets them aside.
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
-    /// Deletes the files of a shard that this process has never opened.
+    /// Deletes the files of a shard that this process never opened.
     func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void)
 
     func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void)
@@ -41,15 +41,16 @@ package protocol HostPort: AnyObject {
 /// Why a replica is closed and opened again while its node runs.
 package enum ClosingCause {
     case damage(String)
-    /// The files are intact. The opening applies the batch's entries again, in batches that are sized for the present free space.
+    /// A batch of writes no longer fits on the disk. The files are intact. Reopening applies the entries again, in batches sized for the
+    /// current free space.
     case oversizedBatch
 }
 
 package enum ReopeningResult: Sendable {
     case opened
-    /// A lock or a full disk prevents it for now.
+    /// A lock or a full disk prevents reopening for now.
     case postponed
-    /// The replica is damaged beyond what the node can repair. It stays closed, and the node's other shards go on.
+    /// The node can't repair the damage. The replica stays closed, and the node's other shards keep running.
     case stopped
 }
 

@@ -7,9 +7,10 @@ import Synchronization
 
 /// Writes lines to a reader that may be slow, stuck or gone. Callers never block, and a closed pipe does not end the process.
 ///
-/// A line is dropped if `bytesMax` bytes are queued already, or if the write fails. Once writes succeed again, one line reports how many were dropped.
+/// A line is dropped if `bytesMax` bytes are queued already, or if the write fails. Once writes succeed again, one line reports how many
+/// were dropped.
 package final class LineOutput: Sendable {
-    /// The messages of a node: its log, and the reason why it ends.
+    /// The output for a node's log, and for the reason why it exits.
     package static let standardError = LineOutput(descriptor: STDERR_FILENO) { count, reason in
         LogLine.of(.warning, node: nil, shard: nil, "\(counted(count, "line")) of this log lost: \(reason)")
     }
@@ -24,7 +25,7 @@ package final class LineOutput: Sendable {
         /// The number of lost lines that have not been reported yet.
         var lost = 0
         var reason = ""
-        /// The last line broke off, so the next one has to begin with a line break.
+        /// Whether the last line was only partly written, so that the next must begin with a line break.
         var isMidLine = false
     }
 
@@ -40,7 +41,7 @@ package final class LineOutput: Sendable {
         self.lossLine = lossLine
     }
 
-    /// Returns at once. Control characters in the line are escaped.
+    /// Queues a line, and returns immediately. Control characters in the line are escaped.
     package func write(_ line: String) {
         let bytes = Array((PrintableText.line(line) + "\n").utf8)
         let isTaken = state.withLock { state in
@@ -54,7 +55,7 @@ package final class LineOutput: Sendable {
         if isTaken { queue.async { [self] in put(bytes) } }
     }
 
-    /// Waits until all lines so far are written or lost. This is for the last lines of a process. False if it takes too long.
+    /// Waits until all queued lines are written or lost, and returns false on timeout. Use it before the process exits.
     @discardableResult
     package func flush(within time: DispatchTimeInterval = .seconds(1)) -> Bool {
         let done = DispatchSemaphore(value: 0)

@@ -7,7 +7,7 @@ import NIOCore
 
 /// Commands from the node's own process. They take the same path as clients' commands. Confined to one event loop.
 final class LocalCommands {
-    /// As many as 64 connections may have.
+    /// The limit on commands in flight: as many as 64 connections may have.
     private static let waitingMax = 65_536
 
     private let router: Router
@@ -25,7 +25,7 @@ final class LocalCommands {
         self.gateway = gateway
     }
 
-    /// No other request has the same `number`.
+    /// `number` must be unique among requests.
     func execute(_ request: Request, number: UInt64, answer: EventLoopPromise<ServiceReply>) {
         guard waiting.count < Self.waitingMax else {
             return answer.succeed(.failed(.busy("\(waiting.count) commands of this process have no answer yet: nothing has happened")))

@@ -1,8 +1,8 @@
 import DecreePaxos
 import NIOCore
 
-/// Multiplexes the deadlines of one loop's shards onto one timer. Deadlines that are close together fire in the same event loop iteration. Confined to the
-/// event loop.
+/// Multiplexes the deadlines of one loop's shards onto one timer. Deadlines that are close together fire in the same event loop iteration.
+/// Confined to the event loop.
 final class LoopAlarm {
     private let eventLoop: NIOIsolatedEventLoop
     private var deadlines: [Instant] = []
@@ -23,7 +23,7 @@ final class LoopAlarm {
         return wakes.count - 1
     }
 
-    /// Replaces the number's earlier deadline.
+    /// Sets the deadline for the handle `number`, replacing its previous one.
     func set(_ number: Int, to deadline: Instant) {
         deadlines[number] = deadline
         if deadline < timerAt { start(for: deadline) }

@@ -13,8 +13,8 @@ package struct LoopPlacement: Sendable {
     /// The loop of each shard, in the cluster file's order.
     package let owners: [Int]
 
-    /// Assigns shards round-robin: first those that the node should lead, then its other replicas, then the rest. In the file's order, one loop would get all
-    /// leaders if there are as many loops as nodes.
+    /// Assigns shards round-robin: first those that the node should lead, then its other replicas, then the rest. Assigning in file order
+    /// would put all leaders on one loop if there are as many loops as nodes.
     package init(count: Int, _ cluster: ClusterDescription, node: NodeID) {
         let ranks = cluster.shards.map { $0.preferredLeader == node ? 0 : cluster.nodes(of: $0).contains(node) ? 1 : 2 }
         var owners = ranks.map { _ in 0 }
@@ -25,10 +25,10 @@ package struct LoopPlacement: Sendable {
         self.owners = owners
     }
 
-    /// Under writes, storage's threads need about as much CPU as the loops.
+    /// Half of the cores, up to 16. Under write load, storage's threads need about as much CPU as the loops.
     package static func defaultCount(cores: Int = usableCores) -> Int { min(max(cores / 2, 1), 16) }
 
-    /// NIO knows the limits of the control group, but not the affinity of the process.
+    /// The number of cores that this process may use. NIO accounts for cgroup limits, but not for CPU affinity.
     package static var usableCores: Int {
         let status = (try? String(contentsOfFile: "/proc/self/status", encoding: .utf8)) ?? ""
         let mask = status.split(separator: "\n").first { $0.hasPrefix("Cpus_allowed:") }?.drop { $0 != ":" }

@@ -20,15 +20,16 @@ final class LoopReplicas {
     private let alarm: LoopAlarm
     private let round: LoopRound
     private let elections: ElectionLimiter
-    /// A node without a replica of it does not know the cluster's identity.
+    /// The shard whose genesis checksum identifies the cluster. A node without a replica of it does not know the cluster's identity.
     private let identifyingShard: ShardID?
     /// The timings of the shards that have a replica here.
     private var timings: [Int: LoopTiming] = [:]
-    /// When each shard's former server has ended. A lease that it has granted may outlast it.
+    /// When each shard's previous server was closed. A lease that it granted may still be valid.
     private var closedAt: [Int: Instant] = [:]
     private var accessTimings: [LoopTiming] = []
 
-    /// The limit for the whole node. Each loop gets a share, but at least a few: one group without a quorum must not block all others.
+    /// The node-wide limit on concurrent candidates. Each loop gets a share, but at least a few, so that one group without a quorum can't
+    /// block all others.
     private static let candidatesMax: Int = 32
 
     init(_ parts: NodeParts, shards: NodeShards) {
@@ -72,7 +73,7 @@ final class LoopReplicas {
             })
     }
 
-    /// The result may be called on any thread, and runs `completion` on this loop.
+    /// Wraps `completion` so that it can be called on any thread, and runs on this loop.
     private func onLoop<Value: Sendable>(_ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
         let bound = NIOLoopBound<(Value) -> Void>(completion, eventLoop: eventLoop)
         return { [eventLoop] value in eventLoop.execute { bound.value(value) } }
@@ -142,7 +143,7 @@ extension LoopReplicas: HostPort {
         parts.storage.reopenReplica(ofShard: ordinal, of: groups, completion: onLoop(completion))
     }
 
-    /// Returns the function that storage calls once the server's files are closed.
+    /// Releases a server's timers and shared reads. Returns the callback for storage to call once the files are closed.
     private func endServer<Value: Sendable>(_ ordinal: Int, _ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
         timings.removeValue(forKey: ordinal)?.stop()
         closedAt[ordinal] = BootClock.now

@@ -1,7 +1,7 @@
 import NIOCore
 
-/// Ends the iterations of one loop's shards together. So a peer gets the messages of all shards in one piece, and the ledgers' threads are woken
-/// only after all of the loop's own work. Confined to the event loop.
+/// Ends the iterations of all shards on one loop together. A peer then gets the messages of all shards in one batch, and the ledger threads
+/// are woken only after the loop has done all its own work. Confined to the event loop.
 final class LoopRound {
     private let eventLoop: NIOIsolatedEventLoop
     private var requests = CircularBuffer<LoopTiming>()
@@ -11,7 +11,7 @@ final class LoopRound {
 
     init(eventLoop: any EventLoop) { self.eventLoop = eventLoop.assumeIsolated() }
 
-    /// The shard takes part in the next round.
+    /// Adds the shard to the next round.
     func add(_ timing: LoopTiming) {
         requests.append(timing)
         schedule()

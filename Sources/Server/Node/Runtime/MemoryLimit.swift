@@ -15,7 +15,7 @@ package struct MemoryLimit {
             let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
             guard fields.count == 3, fields[1].isEmpty || fields[1] == "memory" else { continue }
             let root: String = fields[1].isEmpty ? "/sys/fs/cgroup" : "/sys/fs/cgroup/memory"
-            // Above `memory.high`, systemd's `MemoryHigh`, the kernel slows the process down until it stands still.
+            // Above `memory.high` (systemd's `MemoryHigh`), the kernel throttles the process to a standstill.
             let names: [String] = fields[1].isEmpty ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"]
             let folders: [String] = fields[2].split(separator: "/").map(String.init)
             for depth in 0...folders.count {
@@ -28,6 +28,6 @@ package struct MemoryLimit {
 
     var usableBytes: Int { min(byteCount ?? .max, Int(clamping: ProcessInfo.processInfo.physicalMemory)) }
 
-    /// Writes take up to a third of the limit, and the kernel counts its cache of the files against the limit too.
+    /// An eighth of the limit, within bounds. Writes take up to a third, and the kernel's page cache also counts against the limit.
     package var defaultCacheBytes: Int { min(max((byteCount ?? .max) / 8, 16 << 20), 256 << 20) }
 }

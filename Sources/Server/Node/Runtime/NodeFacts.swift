@@ -2,19 +2,19 @@ import DecreeGateway
 import DecreeStatus
 import Synchronization
 
-/// What some parts of a node learn, and its status and its HTTP port need. May be used on any thread.
+/// State that other parts of a node publish for its status and its HTTP port. Thread-safe.
 final class NodeFacts: Sendable {
-    /// Tells this start of the node from any other: 40 hexadecimal digits.
+    /// A random ID for this start of the node: 40 hexadecimal digits.
     let runID: String = (0..<40).map { _ in String(Int.random(in: 0..<16), radix: 16) }.joined()
     private let newestBackup = Mutex<UInt64?>(nil)
     private let currentUsers: Mutex<Users>
 
     init(users: Users) { currentUsers = Mutex(users) }
 
-    /// Nil if no backup is known, or if this node's clock contradicts its time.
+    /// The age of the newest backup. Nil if no backup is known, or if its time is implausible by this node's clock.
     var backupAge: BackupAge? { newestBackup.withLock { $0 }.flatMap { BackupAge(until: $0, now: WallClock.microseconds() / 1000) } }
 
-    /// `time` is what the map says: until when the newest backup has all writes, in milliseconds since 1970.
+    /// `time` comes from the map: the newest backup has all writes up to then. It is in milliseconds since 1970.
     func noteBackup(until time: UInt64) { newestBackup.withLock { $0 = time } }
 
     var users: Users {

@@ -2,12 +2,12 @@ import DecreeNodeDirectory
 package import DecreePaxos
 package import DecreeSharding
 
-/// The shards and the map, in the order in which this process learnt of them. A group keeps its ordinal and its event loop, since leases and storage
-/// completions refer to them. A router has its own ordinals, in key order.
+/// The shards and the map, in the order in which this process learned of them. A group's ordinal and event loop never change, since leases
+/// and storage completions refer to them. A router has its own ordinals, in key order.
 package struct NodeGroups: Sendable {
     package private(set) var cluster: ClusterDescription
     package private(set) var all: [ShardDescription]
-    /// The event loop of each.
+    /// The index of each group's event loop.
     private(set) var owners: [Int]
     package private(set) var ordinals: [ShardID: Int]
     let loopCount: Int
@@ -20,7 +20,7 @@ package struct NodeGroups: Sendable {
         loopCount = placement.count
     }
 
-    /// A shard that `next` has removed keeps its ordinal.
+    /// Adds and updates groups from `next`. A shard that `next` removes keeps its ordinal.
     mutating func use(_ next: ClusterDescription) {
         cluster = next
         for group in next.shards + [next.map] {
@@ -28,7 +28,7 @@ package struct NodeGroups: Sendable {
                 all[ordinal] = group
             } else {
                 ordinals[group.id] = all.count
-                // The map is almost idle, so it does not count.
+                // Assign round-robin, not counting the map, which is almost idle.
                 owners.append((all.count - 1) % loopCount)
                 all.append(group)
             }
@@ -46,6 +46,6 @@ package struct NodeGroups: Sendable {
 extension ShardDescription {
     var isMap: Bool { id == ClusterDescription.mapID }
 
-    /// Where a replica lies in its node's directory.
+    /// The path of the replica's folder, relative to the node's directory.
     var folder: String { isMap ? ReplicaPaths.mapFolder : name }
 }

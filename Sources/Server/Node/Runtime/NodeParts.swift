@@ -6,7 +6,7 @@ import Logging
 
 /// The state that exists before a node's event loops start, and that they all share.
 struct NodeParts: Sendable {
-    /// As of the start.
+    /// The groups as of the node's start.
     let groups: NodeGroups
     let node: NodeDescription
     let storage: NodeStorage

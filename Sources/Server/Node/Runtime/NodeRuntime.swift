@@ -10,8 +10,8 @@ import DecreeTransport
 import Logging
 import NIOCore
 
-/// A node's parts on one event loop: some shards, a router and a gateway. The first loop also has the transport and the client port, and does the node-wide
-/// work. Confined to its loop.
+/// A node's parts on one event loop: some shards, a router and a gateway. The first loop also has the transport and the client port, and
+/// does the node-wide work. Confined to its loop.
 final class NodeRuntime {
     let loop: Loop
     let gateway: Gateway
@@ -25,7 +25,7 @@ final class NodeRuntime {
     private let ports: (peers: PeerTransport, clients: GatewayServer)?
     private let roleStatus: RoleStatus?
     private let sentinel: SentinelWatch?
-    /// As of the start.
+    /// The node's description as of its start.
     private let node: NodeDescription
     private var isStopped = false
 
@@ -105,23 +105,25 @@ final class NodeRuntime {
         }
         roleStatus?.changed()
         guard let ports else { return loop.openPipe() }
-        // Another loop may know the cluster's identity, which the transport needs for its first message.
+        // Another loop may have posted the cluster's identity, which the transport needs for its first message.
         loop.takePosted()
         sentinel?.start()
         return loop.openPipe().assumeIsolated().flatMap { ports.peers.start() }.flatMap { [node] in ports.clients.listen(as: node) }
             .nonisolated()
     }
 
-    /// The peers that have sent something within five seconds, which outlasts most restarts.
+    /// The peers heard from in the last five seconds, which is longer than most restarts take.
     var heardPeers: Set<NodeID> { shards.transport?.peers(heardWithin: .seconds(5)) ?? [] }
 
-    /// The map's level covers its replicas, also those that are down. The transport knows the other nodes, if it has met them.
+    /// Whether any node is known to be below `level`. The map's level covers its replicas, even those that are down. The transport knows
+    /// the levels of the other nodes that it has connected to.
     func hasNode(below level: FeatureLevel) -> Bool {
         let mapLevel: UInt16 = shards.router?.clusterMapGroupExecutor?.featureLevel ?? 0
         return (1..<level.rawValue).contains(mapLevel) || shards.transport?.hasPeer(below: level) == true
     }
 
-    /// Reads from the shards of `Readiness.doubts`, and from those whose keys may not have arrived. `completion` gets nil if the node stops.
+    /// Runs test reads on the shards of `Readiness.doubts`, and on those whose keys may not have arrived yet. `completion` gets nil if the
+    /// node is stopping.
     func checkReadiness(doubts: [String: String], completion: @escaping (Readiness.Gaps?) -> Void) {
         guard let router = shards.router else { return completion(nil) }
         let doubts = doubts.merging(
@@ -150,7 +152,7 @@ final class NodeRuntime {
         gateway.clusterFileText = fileText
     }
 
-    /// For the first loop. Moves those ports whose addresses differ.
+    /// Rebinds the ports whose addresses changed. Call this on the first loop.
     func movePorts(from former: NodeDescription, to next: NodeDescription) -> EventLoopFuture<Void> {
         let peer = next.listening(for: next.peer)
         let moves = [
@@ -166,8 +168,8 @@ final class NodeRuntime {
         sentinel?.stop()
         let answered = ports?.clients.stop()
         shards.handOver { [weak self] in
-            // While clients take their last replies, leadership may have returned to this node, if the cluster file prefers it. So it is
-            // handed over again, unless the stop has run out of time meanwhile: a stopped shard would never answer.
+            // While clients read their last replies, leadership may have returned to this node, if the cluster file prefers it. So hand it
+            // over again, unless the stop has timed out meanwhile: a stopped shard would never answer.
             answered?.assumeIsolated().whenComplete { [weak self] _ in
                 guard let self, !isStopped else { return completion() }
                 shards.handOver(completion: completion)
@@ -175,7 +177,7 @@ final class NodeRuntime {
         }
     }
 
-    /// Once all loops have stopped, the node receives, sends and decides nothing.
+    /// Stops this loop's part of the node. Once all loops have stopped, the node no longer receives, sends or decides anything.
     func stop() -> EventLoopFuture<Void> {
         isStopped = true
         sentinel?.stop()
@@ -183,7 +185,7 @@ final class NodeRuntime {
         mailbox.stopNotifying()
         replicas.stop()
         localCommands.stop()
-        // A completion that is never called would keep the whole node in memory, since it refers to the parts that own it.
+        // A completion that is never called would leak the whole node, since it retains its own owners.
         for server in shards.servers { server.abandonOperatorTasks() }
         for access in shards.table.accesses { access?.failUnansweredCommands() }
         return ports?.peers.stop() ?? loop.eventLoop.makeSucceededVoidFuture()

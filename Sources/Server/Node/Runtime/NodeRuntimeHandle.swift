@@ -57,15 +57,15 @@ final class NodeRuntimeHandle: Sendable {
         let handle = NodeRuntimeHandle(group: group, loops: loops, runtimes: runtimes, parts: parts)
         try await handle.use(users)?.get()
         if awaitsUsers { try await handle.first.eventLoop.submit { handle.first.value.gateway.holdCommandsUntilUsersLoad() }.get() }
-        // Already the first hello has to name the epoch: a peer may end itself on seeing none (`SecondCluster`).
+        // Even the first hello must carry the epoch: a peer that sees none may shut itself down (`SecondCluster`).
         if let map {
             await handle.show(StatusDocument.Map(epoch: map.epoch, change: map.change, difference: nil), removed: map.rows.removedNodes)
         }
         do {
-            // The ports open last.
+            // Start the first loop last, since it opens the ports.
             for runtime in runtimes.reversed() { try await runtime.eventLoop.flatSubmit { runtime.value.start() }.get() }
         } catch {
-            // The process may try again, and some ports may be open already.
+            // Close any ports that did open, since the process may try again.
             await handle.end()
             throw error
         }
@@ -74,7 +74,7 @@ final class NodeRuntimeHandle: Sendable {
 
     func execute(_ request: LocalCommands.Request) async -> ServiceReply {
         let number = lastRequest.add(1, ordering: .relaxed).newValue
-        // Under the lock, so that no command comes to an event loop that has ended.
+        // Hold the lock, so that no command is submitted to an event loop that has shut down.
         let begun = groups.withLock { groups -> (NIOLoopBound<NodeRuntime>, EventLoopFuture<ServiceReply>)? in
             guard let groups else { return nil }
             let runtime = runtime(for: request, groups)
@@ -95,7 +95,7 @@ final class NodeRuntimeHandle: Sendable {
         }
     }
 
-    /// Any loop would do. The one that owns the first key need not pass the command on.
+    /// Picks the loop for a request. Any loop would work, but the owner of the first key need not forward the command.
     private func runtime(for request: LocalCommands.Request, _ groups: NodeGroups) -> NIOLoopBound<NodeRuntime> {
         let key: [UInt8]? =
             switch request {
@@ -130,7 +130,7 @@ final class NodeRuntimeHandle: Sendable {
         NodeLog.of(name, parts.log).error("has no replica here until decree apply runs again: \(text)")
     }
 
-    /// Returns false while the replica's group may need it.
+    /// Removes the shard's replica. Returns false while its group may still need it.
     func removeReplica(of shard: ShardID) async -> Bool {
         guard let ordinal = groups.withLock({ $0?.ordinals[shard] }) else { return false }
         let reply: AdministrationReply = await withCheckedContinuation { removed in
@@ -139,7 +139,7 @@ final class NodeRuntimeHandle: Sendable {
         return if case .done = reply { true } else { false }
     }
 
-    /// After a failure, some of the ports are closed.
+    /// A failure may leave some of the ports closed.
     func movePorts(from former: NodeDescription, to next: NodeDescription) async throws(ExitFailure) {
         do { try await first.eventLoop.flatSubmit { [first] in first.value.movePorts(from: former, to: next) }.get() } catch {
             throw .unavailable("\(error)")
@@ -153,7 +153,7 @@ final class NodeRuntimeHandle: Sendable {
     /// Replaces the reply to `DECREE CONFIG`.
     func show(fileText: String) async { await onEveryLoop { $0.gateway.clusterFileText = fileText } }
 
-    /// The first loop comes first: it passes messages on to the groups of the others.
+    /// Runs `work` on each loop in turn. The first loop goes first, since it forwards messages to the other loops' groups.
     private func onEveryLoop(_ work: @escaping @Sendable (NodeRuntime) -> Void) async {
         for runtime in runtimes { try? await runtime.eventLoop.submit { work(runtime.value) }.get() }
     }
@@ -161,7 +161,7 @@ final class NodeRuntimeHandle: Sendable {
     /// Replaces the ACL users.
     func use(_ users: Users, endsWait: Bool = true) -> EventLoopFuture<Void>? {
         facts.users = users
-        // Under the lock, so that nothing comes to an event loop that has ended.
+        // Hold the lock, so that nothing is submitted to an event loop that has shut down.
         return groups.withLock {
             $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.gateway.setUsers(users, releasesHeldCommands: endsWait) }
         }
@@ -170,13 +170,13 @@ final class NodeRuntimeHandle: Sendable {
     func tellPeers(_ notice: NodeNotice) async { try? await first.eventLoop.submit { [first] in first.value.tellPeers(notice) }.get() }
 
     func newestMapEpochOfPeers() async -> Int {
-        // Under the lock, so that nothing comes to an event loop that has ended.
+        // Hold the lock, so that nothing is submitted to an event loop that has shut down.
         let epoch = groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.newestMapEpochOfPeers } }
         return (try? await epoch?.get()) ?? 0
     }
 
     func heardPeers() async -> Set<NodeID> {
-        // Under the lock, so that nothing comes to an event loop that has ended.
+        // Hold the lock, so that nothing is submitted to an event loop that has shut down.
         let peers = groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.heardPeers } }
         return (try? await peers?.get()) ?? []
     }
@@ -203,7 +203,7 @@ final class NodeRuntimeHandle: Sendable {
         return missing.futureResult
     }
 
-    /// False if the stop took too long. Some client or shard was then left as after a crash.
+    /// Stops gracefully. Returns false on timeout, in which case some client or shard was cut off as in a crash.
     func stop() async -> Bool {
         groups.withLock { $0 = nil }
         let eventLoop = first.eventLoop

@@ -6,8 +6,9 @@ import DecreeRouting
 import DecreeShardState
 import DecreeTransport
 
-/// One event loop's shards, local and remote, by their ordinals in `NodeGroups`. It dispatches their work: peer messages, storage completions and timers. It
-/// delivers pending completions before any other work, because they do not always wake the event loop. Confined to that loop.
+/// One event loop's shards, local and remote, by their ordinals in `NodeGroups`. It dispatches their work: peer messages, storage
+/// completions and timers. It delivers pending completions before any other work, because they do not always wake the event loop. Confined
+/// to that loop.
 final class NodeShards: LoopMember {
     let loop: Loop
     let members: PerLoop<NodeShards>
@@ -19,7 +20,7 @@ final class NodeShards: LoopMember {
     weak var roleStatus: RoleStatus?
     weak var gaps: ShardGaps?
     var heartbeats: NodeHeartbeats?
-    /// For the replicas of this loop.
+    /// What other loops need to read this loop's replicas directly, by ordinal.
     var sharedReads: [Int: SharedReads] = [:]
 
     init(_ parts: NodeParts, loop: Loop, members: PerLoop<NodeShards>) {
@@ -39,7 +40,7 @@ final class NodeShards: LoopMember {
 
     func owns(_ ordinal: Int) -> Bool { table.owns(ordinal) }
 
-    /// Those with a replica here.
+    /// The servers of the shards that have a replica on this loop.
     var servers: [ShardServer] { table.servers.compactMap(\.self) }
 
     func load(_ ordinal: Int) -> ShardQueueLengths { table.accesses[ordinal]?.queueLengths ?? .empty }
@@ -47,7 +48,7 @@ final class NodeShards: LoopMember {
     func server(_ ordinal: Int) -> ShardServer? { table.servers[ordinal] }
     func access(_ ordinal: Int) -> ShardAccess? { table.accesses[ordinal] }
 
-    /// The storage of a removed replica is closed.
+    /// Discards a replica's pending completions, once its storage is closed.
     func isClosed(_ ordinal: Int) { mailbox.discardCompletions(ordinal) }
 
     func deliver() {

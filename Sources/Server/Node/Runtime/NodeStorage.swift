@@ -46,10 +46,10 @@ final class NodeStorage: Sendable {
 
         var folders: ReplicaFolders { ReplicaFolders(in: directory) }
 
-        /// The number of shards of which the map gives this node a replica.
+        /// How many shards the map assigns to this node.
         func assignedCount(in cluster: ClusterDescription) -> Int { cluster.shards.count { $0.nodes?.contains(node.id) ?? true } }
 
-        /// Reads a replica's files at a start, and changes none. Nil if it needs a long check, or space for a repair.
+        /// Decides at startup how to open a replica, without changing its files. Nil if it needs a long check, or space for a repair.
         func decideAtStart(_ ordinal: Int, of groups: NodeGroups) throws(StorageError) -> StartVerdict? {
             let shard = groups.all[ordinal]
             do throws(StorageError) {
@@ -62,7 +62,7 @@ final class NodeStorage: Sendable {
             }
         }
 
-        /// Opens a replica at a start. Nil if it has been set aside, or if it needs a long check.
+        /// Opens a replica at startup. Nil if it was set aside, or if it needs a long check.
         func openAtStart(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, verdict: StartVerdict?)
             throws(StorageError) -> Replica?
         {
@@ -79,12 +79,12 @@ final class NodeStorage: Sendable {
             }
         }
 
-        /// The node can't serve without its map, so it waits for any check of that.
+        /// The handler that defers long checks. The map gets none: the node can't serve without it, and so waits for its check.
         private func supervisorAtStart(of ordinal: Int, _ groups: NodeGroups) -> StorageEnvironment.IntegrityCheckHandler? {
             groups.all[ordinal].isMap ? nil : checks.supervisorAtStart(of: ordinal)
         }
 
-        /// Returns true if an empty replica may now take the place of the damaged one.
+        /// Sets a damaged replica aside, if that is allowed. Returns true if an empty replica may now replace it.
         func trySetAside(_ shard: ShardDescription, of cluster: ClusterDescription, after error: StorageError) -> Bool {
             guard error.kind == .damaged, folders.setsAside(damaged: shard, of: cluster) else { return false }
             do throws(StorageError) {
@@ -108,7 +108,7 @@ final class NodeStorage: Sendable {
             supervisor: StorageEnvironment.IntegrityCheckHandler?
         ) throws(StorageError) -> Replica {
             let (cluster, shard) = (groups.cluster, groups.all[ordinal])
-            // The map has the hashes of ACL SETUSER. If this fails, `open` says why.
+            // Keep the map's folder private, since it holds the password hashes of ACL SETUSER. If this fails, `open` reports why.
             if shard.isMap { mkdir("\(directory)/\(shard.folder)", 0o700) }
             let files = try replicaDirectory(of: shard, in: cluster, isWitness: isWitness).open(
                 ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
@@ -174,7 +174,7 @@ final class NodeStorage: Sendable {
     private let threads: StorageThreads
     private let replicas: Mutex<[Int: Replica]>
     private let tableFailures = Atomic(0)
-    /// Replicas are added and removed one after the other.
+    /// Serializes the addition and removal of replicas.
     private let changes = DispatchQueue(label: "decree.replicas")
 
     var checks: TableChecks { opener.checks }
@@ -254,7 +254,7 @@ final class NodeStorage: Sendable {
                 }
                 for warning in try RangeCheck(groups.cluster, shards: stored).run() { log.warning("\(warning)") }
             } catch {
-                // A table is rebuilt only once its running replica has met the damage.
+                // Keep going: a table is rebuilt only once its running replica hits the damage.
                 guard error.kind == .damaged else { throw error }
                 log.warning("the shards' ranges can't be checked: \(error)")
             }
@@ -269,8 +269,8 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// Reads the files of all replicas before any is written, so that a node that can't start leaves every byte. Returns the verdicts, and
-    /// the damage with which it can start.
+    /// Inspects all replicas before writing to any, so that a failed start leaves the files untouched. Returns the verdicts, and the damage
+    /// errors that do not prevent the start.
     private static func decideAll(_ ordinals: [Int], shardCount: Int, _ groups: NodeGroups, _ opener: Opener, _ threads: StorageThreads)
         throws(StorageError) -> (verdicts: [Int: StartVerdict], refusals: [(ordinal: Int, error: StorageError)])
     {
@@ -293,7 +293,7 @@ final class NodeStorage: Sendable {
         return (verdicts, refusals)
     }
 
-    /// Throws if the only replica of a shard is gone. The others are recorded before their successors are made.
+    /// Records the lost replicas before their replacements are created. Throws if one was its shard's only replica.
     private static func recordLosses(of cluster: ClusterDescription, _ opener: Opener) throws(StorageError) {
         let held = opener.folders.held
         let missing = held.lost(by: opener.node.name)
@@ -306,7 +306,7 @@ final class NodeStorage: Sendable {
         for name in missing where !lost.contains(name) { try held.remove(name) }
     }
 
-    /// A full disk does not stop the node here. The next start tries again.
+    /// Records the shards in `HeldReplicas`. A failure, such as a full disk, is only logged, and the next start tries again.
     private static func hold(_ shards: [ShardDescription], _ opener: Opener) {
         do throws(StorageError) {
             try opener.folders.held.add(shards.filter { !$0.isMap }.map(\.name))
@@ -364,7 +364,7 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// How often a table or a ledger was made again since the process began. A check that it passes, as after a `VACUUM`, does not count.
+    /// How many tables and ledgers were rebuilt since the process started. A passed check, as after a `VACUUM`, does not count.
     var tableFailureCount: Int { tableFailures.load(ordering: .relaxed) }
 
     /// Closes a replica whose table or ledger has failed. Calls `completion` on another thread.
@@ -380,7 +380,7 @@ final class NodeStorage: Sendable {
     func reopenReplica(ofShard ordinal: Int, of groups: NodeGroups, completion: @escaping @Sendable (ReopeningResult) -> Void) {
         let shard = groups.all[ordinal]
         if checks.stopReason(of: ordinal) != nil { return completion(.stopped) }
-        // An empty replica would take the place of one whose directory has gone.
+        // Reopening would replace a replica whose directory has vanished with an empty one.
         let ledgerPath = opener.folders.path(of: shard) + "/ledger.sqlite"
         if access(ledgerPath, F_OK) != 0 {
             opener.exit(after: StorageError(.inputOutput, "\(ledgerPath) has gone while in use: put it back, and start again"))
@@ -418,7 +418,7 @@ final class NodeStorage: Sendable {
     }
 
     private func hasWorkingShard(besides ordinal: Int, of groups: NodeGroups) -> Bool {
-        // A replica is among the checks from its closing until it is open again.
+        // A replica is listed in `checks` from when it closes until it is open again.
         let closed: [Int] = checks.ordinals.filter { checks.stopReason(of: $0) == nil }
         return (closed + replicas.withLock { Array($0.keys) }).contains { $0 != ordinal && $0 != groups.ordinal(ClusterDescription.mapID) }
     }
@@ -440,7 +440,7 @@ final class NodeStorage: Sendable {
             let (shard, replica) = (groups.all[ordinal], replicas.withLock { $0.removeValue(forKey: ordinal) })
             guard replica != nil || checks.stopReason(of: ordinal) != nil else { return completion(.success(())) }
             replica?.close()
-            // Replicas that the map has moved away need their shares until they are removed too.
+            // Replicas that the map has moved away keep their share of the budget until they are removed too.
             let remaining: [Replica] = replicas.withLock { Array($0.values) }
             let openCount: Int = remaining.count { !$0.shard.isMap }
             writeBudget.divide(amongReplicas: max(openCount, opener.assignedCount(in: groups.cluster)))
@@ -455,7 +455,7 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// For a shard that this process has never opened. Calls `completion` on another thread.
+    /// Deletes the files of a shard that this process never opened. Calls `completion` on another thread.
     func removeFolder(of shard: ShardDescription, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void) {
         changes.async { [self] in completion(Result { () throws(StorageError) in try opener.folders.delete(shard) }) }
     }
@@ -498,8 +498,8 @@ final class NodeStorage: Sendable {
         lock.release()
     }
 
-    /// Refuses a directory that holds an unfinished restore, a second cluster, or a replica of a shard that the cluster file does not list. Otherwise a shard
-    /// that was renamed in the cluster file would silently start empty, and a removed shard would be forgotten.
+    /// Refuses a directory that holds an unfinished restore, a second cluster, or a replica of a shard that the cluster file does not list.
+    /// Otherwise a shard that was renamed in the cluster file would silently start empty, and a removed shard would be forgotten.
     static func checkFits(_ directory: String, _ cluster: ClusterDescription) throws(StorageError) {
         try UnfinishedRestoreMarker.checkIsAbsent(in: directory)
         try SecondCluster.checkIsUnmarked(directory)

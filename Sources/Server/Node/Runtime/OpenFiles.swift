@@ -1,24 +1,24 @@
 import DecreeSharding
 import Glibc
 
-/// How many files and connections this process may have open at once, and how many of them are for clients.
+/// How many files and connections this process may have open, and how many of them are for clients.
 package struct OpenFiles: Hashable, Sendable {
     /// Reserved for peers, for unknown connections to the peers' port (`TransportLimits.inboundConnectionsMax`), for the operator's tools
     /// (`GatewayLimits.reservedConnectionsMax`), and for what every process has open.
     private static let reserved = 352
     /// Reserved for each shard: its files, and those that are open while a snapshot of it is made.
     private static let reservedPerShard = 16
-    /// Reserved for each event loop but the first: what it waits with, and its pipe.
+    /// Reserved for each event loop but the first: its selector's descriptors, and its pipe.
     private static let reservedPerLoop = 6
 
-    /// What SwiftNIO opens for an event loop: the descriptors of epoll, of an event and of a timer.
+    /// The descriptors that SwiftNIO opens for an event loop: epoll, an eventfd and a timerfd.
     static let openedByLoop = 3
 
     package let limit: Int
 
     package init(limit: Int) { self.limit = limit }
 
-    /// Raises the limit as far as the process may. Most shells and service managers start with a low one.
+    /// Raises the soft limit to the hard limit. Most shells and service managers set a low soft limit.
     static func withRaisedLimit() -> OpenFiles {
         var limits = rlimit()
         guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limits) == 0 else { return OpenFiles(limit: 1024) }
@@ -28,14 +28,15 @@ package struct OpenFiles: Hashable, Sendable {
         return OpenFiles(limit: Int(clamping: isRaised ? limits.rlim_max : soft))
     }
 
-    /// For the node with this directory.
+    /// How many clients the node with this directory can accept.
     func clientsMax(_ cluster: ClusterDescription, _ node: NodeDescription, directory: String, loops: Int, atMost ceiling: Int) -> Int {
         clientsMax(
             shards: NodeStorage.ordinals(directory, cluster, node).count, loops: loops,
             monitoring: node.http == nil ? 0 : MonitoringPort.filesMax(nodes: cluster.nodes.count), atMost: ceiling)
     }
 
-    /// `monitoring` files are kept for the HTTP port. Files come first, as long as a quarter of the limit is left for clients.
+    /// How many clients fit within the limit, with `monitoring` descriptors reserved for the HTTP port. Reserved descriptors have priority,
+    /// but clients get at least a quarter of the limit.
     package func clientsMax(shards: Int, loops: Int = 1, monitoring: Int = 0, atMost ceiling: Int) -> Int {
         let reserved = Self.reserved + monitoring + shards * Self.reservedPerShard + (loops - 1) * Self.reservedPerLoop
         return min(ceiling, max(limit - reserved, limit / 4, 1))

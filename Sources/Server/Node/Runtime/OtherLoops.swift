@@ -33,7 +33,7 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     private let ordinal: Int
     private let owner: Int
     private unowned let shards: NodeShards
-    /// As of the latest reply, since only the owner's loop may ask the shard.
+    /// Cached from the latest reply, since only the owner's loop may query the shard.
     private(set) var featureLevel: UInt16 = 0
     private(set) var hasLocalTable: Bool = false
     private var reads: SharedReads?
@@ -47,7 +47,7 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
         owner = shards.owners[ordinal]
     }
 
-    /// Does what `ask` does, with fewer closures: most commands of a node come this way.
+    /// Equivalent to `ask`, but with fewer closures, since most of a node's commands take this path.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         let loop = shards.loop
         let caller = NIOLoopBound(Caller(shard: self, completion: completion), eventLoop: loop.eventLoop)
@@ -70,13 +70,13 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
 
     func tableForLeaseReads() -> LeasedTable? { reads.flatMap { $0.lease.leasedTableIfValid(wrapping: $0.table, self) } }
 
-    /// A closure that is a generic argument by itself would be wrapped in another one.
+    /// Holds the completion in a struct. A closure passed directly as a generic argument would be wrapped in another closure.
     private struct Caller {
         let shard: ShardOnOtherLoop
         let completion: (ServiceReply) -> Void
     }
 
-    /// The gateway of the owner's loop asks for that.
+    /// Does nothing: the gateway on the owner's loop enables the reporting.
     func setKeyChangeReporting(_ isWanted: Bool) {}
 
     func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {
@@ -84,7 +84,7 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     }
 }
 
-/// The network for the shards of a loop that does not run the transport. Like the network, it loses messages when it is full.
+/// The network port for shards on a loop that does not run the transport. Like a real network, it drops messages when it is full.
 final class TransportOnOtherLoop: NetworkPort {
     private unowned let shards: NodeShards
 

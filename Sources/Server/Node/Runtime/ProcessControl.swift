@@ -1,17 +1,17 @@
 import DecreeClusterFile
 
-/// What a node that has a process to itself can ask of that process.
+/// Lets a node that runs in its own process ask that process to stop or restart it.
 package struct ProcessControl: Sendable {
     enum Request: Hashable, Sendable {
         case stop(reason: String)
         case fail(ExitFailure)
         case restart
-        /// Start again as a cluster of one node.
+        /// Restart as a single-node cluster.
         case recover
     }
 
     /// May be called on any thread.
     let request: @Sendable (Request) -> Void
-    /// The report of this process's last recovery, or why that has failed.
+    /// The report of this process's last recovery, or why it failed.
     let recovery: Result<[String], ExitFailure>?
 }

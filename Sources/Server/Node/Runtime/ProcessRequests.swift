@@ -1,8 +1,8 @@
 import DecreeProcesses
 import Foundation
 
-/// The requests to a node's process: stop (SIGTERM, SIGINT and optionally the end of standard input), or restart with a new cluster file. Requests are queued
-/// until `next` is called.
+/// The requests to a node's process: stop (SIGTERM, SIGINT and optionally the end of standard input), or restart with a new cluster file.
+/// Requests are queued until `next` is called.
 struct ProcessRequests {
     typealias Request = ProcessControl.Request
 
@@ -33,6 +33,6 @@ struct ProcessRequests {
         return .stop(reason: "nobody can ask any more")
     }
 
-    /// Lets a second signal end the process at once.
+    /// Lets a second signal end the process immediately.
     func endProcessOnNext() { signals.release() }
 }

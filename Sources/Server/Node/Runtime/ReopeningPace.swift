@@ -1,12 +1,12 @@
 package import DecreePaxos
 
-/// Delays the openings of a replica whose table fails again and again. Each may read the whole table, or fetch a snapshot.
+/// Backoff for reopening a replica whose table keeps failing. Each reopening may read the whole table, or fetch a snapshot.
 package struct ReopeningPace {
-    /// A person in the `sqlite3` shell may change a table a few times in a row.
+    /// How many reopenings have no delay. Someone in the `sqlite3` shell may change a table a few times in a row.
     private static let undelayedCount = 3
     private static let firstDelay = TimeSpan.milliseconds(250)
     private static let doublingsMax = 7
-    /// After so long without a failure the count starts over.
+    /// The count resets after this long without a failure.
     private static let memory = TimeSpan.milliseconds(60_000)
 
     private var count = 0
@@ -15,8 +15,8 @@ package struct ReopeningPace {
 
     package init() {}
 
-    /// Returns whether to reopen the replica for a batch that does not fit on the disk. `slot` is that of the table's file. If the file has
-    /// not advanced since the last such reopening, smaller batches have not helped, and the replica waits for free space instead.
+    /// Returns whether to reopen the replica for a batch that does not fit on the disk. `slot` is the last slot in the table's file. If the
+    /// file has not advanced since the last such reopening, smaller batches did not help, and the replica waits for free space instead.
     package mutating func claimReopening(forBatchAfter slot: Slot) -> Bool {
         exchange(&slotBeforeOversizedBatch, with: slot) != slot
     }

@@ -5,14 +5,14 @@ package import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// Deletes the directories of replicas that their groups do without, and sets aside those that can't be used. The node holds its lock.
+/// Deletes the directories of replicas that their groups no longer need, and sets aside unusable ones. The node must hold its lock.
 package struct ReplicaFolders: Sendable {
     let directory: String
     private let files: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
 
     /// Marks a directory that is being deleted. It can't clash with a shard's name, which never has a dot.
     private static let removedSuffix = ".removed"
-    /// A failing disk would otherwise fill up with the copies of one shard.
+    /// How many copies of one shard may be set aside. A failing disk would otherwise fill up with them.
     private static let setAsideMax = 3
 
     package init(in directory: String) { self.directory = directory }
@@ -21,7 +21,7 @@ package struct ReplicaFolders: Sendable {
 
     func path(of shard: ShardDescription) -> String { "\(directory)/\(shard.folder)" }
 
-    /// The shards whose replicas the node has lost with their directories. Throws if no other node has one of them.
+    /// The shards whose replica directories are missing from this node. Throws if one was its shard's only replica.
     func lost(of cluster: ClusterDescription, at node: NodeDescription) throws(StorageError) -> [String] {
         let names = Set(held.lost(by: node.name))
         let lost = cluster.shards.filter { names.contains($0.name) && cluster.nodes(of: $0).contains(node.id) }
@@ -47,21 +47,21 @@ package struct ReplicaFolders: Sendable {
 
     // MARK: Setting aside
 
-    /// Whether an empty replica may take the place of this damaged one. The map needs no peer, since it begins again from the node's copy.
+    /// Whether an empty replica may replace this damaged one. The map needs no other replica, since it restarts from the node's copy.
     func setsAside(damaged shard: ShardDescription, of cluster: ClusterDescription) -> Bool {
         guard shard.isMap || cluster.nodes(of: shard).count > 1, canSetAside(shard) else { return false }
         return cluster.settings.replacement == .automatic || (try? ReplicaDirectory.hasLostLedger(path(of: shard), files)) == true
     }
 
-    /// A directory on a volume of its own stays, or the next replica would be on another disk.
+    /// False if the directory is on its own volume, since the new replica would land on another disk, or if too many copies are set aside.
     package func canSetAside(_ shard: ShardDescription) -> Bool {
         let count = ReplicaPaths.setAside(in: directory).count { ReplicaPaths.isReplica("\($0)/\(shard.folder)") }
         return count < Self.setAsideMax && files.fileIdentity(of: path(of: shard))?.device == files.fileIdentity(of: directory)?.device
     }
 
-    /// Returns where the closed replica is now.
+    /// Moves a closed replica aside, and returns its new path.
     func setAside(_ shard: ShardDescription) throws(StorageError) -> String {
-        // The successor of a replica that has never had an entry may still take part in the bootstrap.
+        // If the replica never had an entry, its replacement may still take part in the bootstrap.
         if !shard.isMap, try ReplicaSalvage(replicaDirectory: path(of: shard)).lastRecoverableSlot > .none { try held.add([shard.name]) }
         let root = "\(directory)/\(ReplicaPaths.setAsidePrefix)\(WallClock.microseconds() / 1000)"
         let moved = "\(root)/\(shard.folder)"

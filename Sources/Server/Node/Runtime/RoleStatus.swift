@@ -2,8 +2,8 @@ import DecreeLoops
 import DecreeReplica
 import NIOCore
 
-/// Notifies the service manager of the shards that the node leads. It coalesces changes, since an election may affect many shards. Confined to the node's first
-/// event loop.
+/// Notifies the service manager of the shards that the node leads. It coalesces changes, since an election may affect many shards. Confined
+/// to the node's first event loop.
 final class RoleStatus {
     private static let delay = TimeAmount.milliseconds(100)
 
@@ -19,7 +19,7 @@ final class RoleStatus {
         self.eventLoop = eventLoop.assumeIsolated()
     }
 
-    /// A replica may have another role than before.
+    /// Call this when a replica's role may have changed.
     func changed() {
         guard !isDue, !isStopped else { return }
         isDue = true

@@ -7,7 +7,7 @@ import DecreeTransport
 import Logging
 import NIOCore
 
-/// Keeps what the node says as a Sentinel up to date. Confined to the transport's event loop.
+/// Keeps the node's Sentinel answers up to date. Confined to the transport's event loop.
 final class SentinelWatch {
     private let node: NodeID
     private let shards: NodeShards
@@ -29,7 +29,7 @@ final class SentinelWatch {
         }
     }
 
-    /// Clients learn of another node before their connections end.
+    /// Announces the shutdown, so that clients learn of another node before their connections close.
     func stop() {
         guard let timer = timer.take() else { return }
         timer.cancel()
@@ -40,7 +40,7 @@ final class SentinelWatch {
         let cluster: ClusterDescription = shards.groups.cluster
         guard let own = cluster.node(node), let gateway = shards.gateway else { return }
         let heard: Set<NodeID> = shards.transport?.peers(heardWithin: ReachabilitySample.peerSilenceTimeout) ?? []
-        // The connection to a killed process closes long before its silence counts.
+        // The connection to a killed process closes long before the silence timeout.
         let reached: Set<NodeID> = heard.intersection(shards.transport?.status().filter(\.isConnected).map(\.node) ?? [])
         let isReady: Bool = !gateway.isWaitingForUsersToLoad && hasMajority(heard.union([node]), of: cluster)
         if !gateway.isWaitingForUsersToLoad, !isStopping {
@@ -56,7 +56,8 @@ final class SentinelWatch {
         log.warning("reaches \(isReady ? "fewer shards than its peers" : "no majority"): as a Sentinel it names another node")
     }
 
-    /// While a cluster grows, its file has nodes that have not started and do not vote yet.
+    /// Whether `nodes` are a majority of the cluster, or else of the voters of each of this loop's replicas. While a cluster grows, its
+    /// file lists nodes that have not started and do not vote yet.
     private func hasMajority(_ nodes: Set<NodeID>, of cluster: ClusterDescription) -> Bool {
         guard 2 * nodes.count <= cluster.nodes.count else { return true }
         let servers: [ShardServer] = shards.servers

@@ -5,7 +5,7 @@ import Glibc
 
 /// The service manager that started this process, such as systemd. It is notified of readiness and status (sd_notify(3)).
 package struct ServiceManager: Hashable, Sendable {
-    /// A path, or a name of Linux's abstract namespace with '@' in place of its zero.
+    /// A path, or a name in Linux's abstract namespace with '@' in place of the leading zero byte.
     private let socketPath: String
 
     /// Nil without `NOTIFY_SOCKET`.
@@ -34,7 +34,7 @@ package struct ServiceManager: Hashable, Sendable {
         address.sun_family = sa_family_t(AF_UNIX)
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: socketPath.utf8) }
         if socketPath.hasPrefix("@") { address.sun_path.0 = 0 }
-        // The name ends with its last character: in the abstract namespace, trailing zeros would belong to it.
+        // Pass the exact length: in the abstract namespace, trailing zeros would be part of the name.
         let length = socklen_t(MemoryLayout<sa_family_t>.size + socketPath.utf8.count)
         let flags = Int32(MSG_NOSIGNAL) | (waits ? 0 : Int32(MSG_DONTWAIT))
         return withUnsafePointer(to: &address) { pointer in

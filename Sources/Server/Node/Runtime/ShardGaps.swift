@@ -5,15 +5,14 @@ import DecreeRouting
 import DecreeSharding
 import NIOCore
 
-/// Finds the shards that do not answer this node, for the Sentinel and the status. As for `Readiness`, a read decides, and only where there is
-/// a doubt: reads would keep idle shards awake.
-/// Confined to the transport's event loop.
+/// Finds the shards that do not answer this node, for the Sentinel and the status. As in `Readiness`, a test read decides, but only for
+/// shards in doubt, since reads would keep idle shards awake. Confined to the transport's event loop.
 final class ShardGaps {
     private static let interval: TimeAmount = .seconds(1)
 
     private struct LoopState {
         let doubted: [String]
-        /// Of the shards whose keys may not have arrived.
+        /// The shards that this loop leads, among those whose keys may not have arrived.
         let led: [String]
     }
 
@@ -21,7 +20,7 @@ final class ShardGaps {
     private let node: NodeID
     private let shards: NodeShards
     private var doubted: Set<String> = []
-    /// The shards that this node leads, and how many probes in a row have not found their keys.
+    /// For each shard that this node leads, how many consecutive probes failed to find its keys.
     private var failedProbes: [String: Int] = [:]
     private var nextCheck: NIODeadline = .distantPast
 
@@ -30,11 +29,11 @@ final class ShardGaps {
         self.shards = shards
     }
 
-    /// The shards that this node leads, and whose keys no shard serves, each with the shard that it expects them from. One failed probe may
-    /// have met a hand-over that has ended since.
+    /// Maps each shard that this node leads, and whose keys no shard serves, to the shard that should send them. It takes two failed
+    /// probes, since one may have hit a handover that has since finished.
     var unservedSources: [String: String] { shards.router?.keyMoveSourceByDestination.filter { failedProbes[$0.key] ?? 0 > 1 } ?? [:] }
 
-    /// - Parameter peers: nil if the node reaches too few of them to compare itself. It then only looks for keys that move.
+    /// - Parameter peers: nil if the node reaches too few peers to compare itself with them. It then checks only keys that are moving.
     func checkIfDue(reaching peers: Set<NodeID>?, hasPeerWithGaps: Bool) {
         guard shards.loop.eventLoop.now >= nextCheck else { return }
         nextCheck = .distantFuture
@@ -47,7 +46,7 @@ final class ShardGaps {
                 led: moving.filter { own.server($0)?.report.role == .leader }.map { own.groups.all[$0].name })
         } completion: { [self] (loops: [LoopState]) in
             let current = Set(loops.flatMap(\.doubted)).union(awaited)
-            // An election is over by the next check. A peer with gaps has waited for that already.
+            // Probe only doubts that last two checks, since an election is over by then. A peer with gaps has already waited that long.
             let lasting = hasPeerWithGaps ? current : doubted.intersection(current)
             doubted = current
             guard !lasting.isEmpty, let router = shards.router else { return found([], led: []) }
@@ -65,7 +64,7 @@ final class ShardGaps {
         shards.owners.indices.filter(shards.owns).compactMap { ordinal -> String? in
             let shard: ShardDescription = shards.groups.all[ordinal]
             guard let report = shards.server(ordinal)?.report else {
-                // Only its replicas see that a shard has no leader. Without a read, this node would seem better than they, and get all clients.
+                // Only a shard's replicas see that it has no leader. Without a read, this node would look healthier, and get all clients.
                 return !hasPeerWithGaps && reached.isSuperset(of: shards.groups.cluster.nodes(of: shard)) ? nil : shard.name
             }
             guard let leader = report.leader, reached.contains(leader), report.ledgerStallDuration == nil,

@@ -6,7 +6,7 @@ import DecreeSQLite
 package import DecreeSharding
 import DecreeStorage
 
-/// Makes the executor of each group on one event loop, and adds, reopens and removes replicas while the node runs. It does no I/O, so the
+/// Creates the executor of each group on one event loop, and adds, reopens and removes replicas while the node runs. It does no I/O, so the
 /// simulator runs it too. Confined to that loop.
 package final class ShardHost {
     private let node: NodeID
@@ -18,7 +18,7 @@ package final class ShardHost {
     private let otherLoops: (any OtherLoopsPort)?
     /// The completion of each pending addition or removal of a replica, by the group's ordinal.
     private var changes: [Int: (AdministrationReply) -> Void] = [:]
-    /// The replicas that could not be set aside. Each further introduction would close and open them again.
+    /// The replicas that could not be set aside. Without this, each further introduction would close and reopen them.
     private var unmovable: Set<Int> = []
     private var reopenings: [Int: ReopeningPace] = [:]
     /// The replicas that stay closed, since they are damaged beyond repair.
@@ -40,7 +40,7 @@ package final class ShardHost {
         makeNewGroups()
     }
 
-    /// A node opens the replicas that its map gives it, and those that it had before.
+    /// Whether a node opens a replica of `shard` at startup: if its map assigns it one, or if one is already on disk.
     package static func opensAtStart(
         _ shard: ShardDescription, of cluster: ClusterDescription, at node: NodeID, isOnDisk: @autoclosure () -> Bool
     ) -> Bool {
@@ -55,7 +55,7 @@ package final class ShardHost {
 
     private func executor(_ id: ShardID) -> any CommandExecutor { table.executors[groups.ordinal(id)] }
 
-    /// The router has been made with `executors`.
+    /// `router` must have been created with `executors`.
     package func attach(_ router: Router) {
         router.nodeAdministrator = self
         router.clusterMapGroupExecutor = executor(ClusterDescription.mapID)
@@ -73,15 +73,15 @@ package final class ShardHost {
         makeNewGroups()
     }
 
-    /// The last phase, once all loops have finished the first.
+    /// The last phase of a configuration change: routes commands to the new shards. All loops must have finished `prepare`.
     package func route() {
         table.router?.switchClusterMap(cluster, shards: executors)
         table.gateway?.readConsistencyName = cluster.settings.reads.rawValue
         table.gateway?.shardsChanged()
     }
 
-    /// The node has read the map from its group, and runs with it. Before that it may have only an outdated cluster file.
-    /// `isDirectoryClaimed` is false until `DirectoryClaim` has found this directory in the map.
+    /// Call this once the node has read the map from its group, and runs with it. Until then it may have only an outdated cluster file.
+    /// `isDirectoryClaimed` is false until `DirectoryClaim` finds this directory in the map.
     package func mapIsKnown(isDirectoryClaimed: Bool) {
         table.knowsMap = true
         table.isDirectoryClaimed = isDirectoryClaimed
@@ -109,7 +109,7 @@ package final class ShardHost {
 
     private func settings(_ ordinal: Int) -> ShardServer.Settings {
         let shard: ShardDescription = groups.all[ordinal]
-        // A timeout that is too short must not keep an operator from correcting it.
+        // The map uses the default settings, so that a timeout that is too short can't keep an operator from correcting it.
         var own: ClusterSettings = shard.isMap ? ClusterSettings() : cluster.settings
         own.reads = cluster.reads(of: shard)
         own.replacement = cluster.settings.replacement
@@ -160,7 +160,7 @@ package final class ShardHost {
         table.set(nil, at: ordinal)
     }
 
-    /// To its group this is a crash and a start of one replica. The opening checks or repairs its files.
+    /// Closes and reopens a replica, which checks or repairs its files. To its group this looks like a crash and a restart.
     private func reopen(_ ordinal: Int, because cause: ClosingCause) {
         guard begin(ordinal, { _ in }) else { return }
         table.reopening.insert(ordinal)
@@ -189,7 +189,7 @@ package final class ShardHost {
         }
     }
 
-    /// Its files are kept, since a closed replica can't know whether its group does without them.
+    /// Removes a stopped replica but keeps its files, since a closed replica can't know whether its group still needs them.
     private func setAside(stopped ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
         guard cluster.nodes(of: groups.all[ordinal]) != [node] || groups.isRemoved(ordinal), port.canSetAside(groups.all[ordinal]) else {
             return completion(.refused("ERR its replica is damaged, and can't be set aside: decree status says what to do"))
@@ -204,7 +204,7 @@ package final class ShardHost {
         }
     }
 
-    /// Puts an empty replica in the place of a former member's. If the files can't be moved, they are opened again.
+    /// Replaces a former member's replica with an empty one. If the files can't be moved, they are reopened.
     private func setAside(_ ordinal: Int) {
         guard changes[ordinal] == nil, !unmovable.contains(ordinal), port.canSetAside(groups.all[ordinal]) else { return }
         remove(ordinal, keepsFiles: true) { [unowned self] reply in
@@ -228,7 +228,7 @@ extension ShardHost: NodeAdministrator {
 
     package func removeReplica(ofRemovedShard shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void) {
         if let ordinal = groups.ordinals[shard.id] { return removeReplica(ordinal, completion: completion) }
-        // This process has started without the shard.
+        // This process started without the shard.
         port.removeFolder(of: shard) { result in
             if case .failure(let error) = result { completion(.refused("ERR \(error)")) } else { completion(.done) }
         }
@@ -238,7 +238,8 @@ extension ShardHost: NodeAdministrator {
         port.perform(request, completion: completion)
     }
 
-    /// Without `isWitness`, the cluster file decides. With it, an empty non-member is made again if an outdated file gave it the other role.
+    /// Adds a replica of the group. Without `isWitness`, the cluster file decides the role. With it, an empty non-member is recreated if an
+    /// outdated file gave it the other role.
     package func addReplica(_ ordinal: Int, isWitness: Bool? = nil, completion: @escaping (AdministrationReply) -> Void) {
         if let otherLoops, !table.owns(ordinal) {
             return otherLoops.askOwner(

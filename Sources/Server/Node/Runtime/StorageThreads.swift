@@ -5,7 +5,7 @@ import Synchronization
 
 /// A node's thread pools for file I/O. Their size is bounded, whatever the number of shards.
 struct StorageThreads {
-    /// One for each kind of work on one replica.
+    /// One replica's serial queues, one for each kind of work.
     struct Queues: Sendable {
         let ledger: SerialQueue
         let table: SerialQueue
@@ -25,10 +25,10 @@ struct StorageThreads {
     private let snapshots: ThreadPool
     private let readers: ThreadPool
 
-    /// Ledgers wait for syncs, several at a time. The others keep a core busy.
+    /// Ledger threads mostly wait for syncs, so there are more of them. Each of the others keeps a core busy.
     private static let ledgerThreadsMax = 16
     private static let threadsMax = 8
-    /// Each may hold an answer of the greatest size.
+    /// Kept low, since each reader may hold a reply of the maximum size.
     private static let readerThreadsMax: Int = 2
 
     init() throws(StorageError) {
@@ -44,7 +44,7 @@ struct StorageThreads {
         self.timer = timer
     }
 
-    /// For one replica.
+    /// Creates the queues for one replica.
     func makeQueues() -> Queues {
         Queues(
             ledger: SerialQueue(ledgers), table: SerialQueue(tables), writer: SerialQueue(writers), snapshots: SerialQueue(snapshots),
@@ -69,7 +69,7 @@ struct StorageThreads {
         return results.withLock { $0.compactMap(\.self) }
     }
 
-    /// Ends the threads. The queues have stopped before, since their last work needs the threads.
+    /// Stops the threads. Stop the queues first, since their last work needs the threads.
     func stop() {
         for pool in [ledgers, tables, writers, snapshots, readers] { pool.stop() }
         timer.stop()

@@ -3,13 +3,13 @@ import Foundation
 import Logging
 import Synchronization
 
-/// The replicas of a node that are closed until their files have been checked or made again, or for good. Their openings run beside the
-/// node's other work, show their progress, and end when the node stops. A replica's key is its ordinal in `NodeGroups`.
+/// Tracks the replicas that are closed until their files are checked or rebuilt, or closed for good. They reopen in the background, report
+/// their progress, and are interrupted when the node stops. Replicas are keyed by their ordinals in `NodeGroups`.
 final class TableChecks: Sendable {
     private struct Check {
-        /// The table that the replica had when it was closed.
+        /// The path of the replica's table when it was closed.
         let path: String?
-        /// How far the opening has come, or what has kept it from going on.
+        /// The reopening's progress, or what blocks it.
         var progress: String?
         var hasRepaired = false
         var loggedAt: ContinuousClock.Instant?
@@ -17,7 +17,7 @@ final class TableChecks: Sendable {
         var stopReason: String?
     }
 
-    /// A start itself checks and repairs files up to this size, which takes half a second.
+    /// Files up to this size are checked and repaired during startup, which takes half a second.
     private static let bytesAtStartMax = 16 << 20
     private static let logInterval = Duration.seconds(5)
     /// Each check takes a core, and a cache of 32 MiB.
@@ -43,7 +43,7 @@ final class TableChecks: Sendable {
 
     func recordBlocker(of ordinal: Int, _ cause: String) { checks.withLock { $0[ordinal]?.progress = "it waits, since \(cause)" } }
 
-    /// Whether the opening has made the replica's table or ledger again.
+    /// Whether reopening rebuilt the replica's table or ledger.
     func hasRebuilt(_ ordinal: Int, nowUsing table: String) -> Bool {
         checks.withLock { $0[ordinal]?.path != table || $0[ordinal]?.hasRepaired == true }
     }
@@ -51,7 +51,7 @@ final class TableChecks: Sendable {
     /// Records that the replica is open again, or gone.
     func remove(_ ordinal: Int) { checks.withLock { $0[ordinal] = nil } }
 
-    /// Refuses a long check or repair, and keeps its replica for a later opening.
+    /// The handler for startup. It declines a long check or repair, and records the replica to be opened later.
     func supervisorAtStart(of ordinal: Int) -> StorageEnvironment.IntegrityCheckHandler {
         { [self] progress in
             if progress.tableBytes <= Self.bytesAtStartMax { return true }
@@ -78,7 +78,7 @@ final class TableChecks: Sendable {
     /// Runs an opening on another thread, unless the node stops before its turn.
     func enqueue(_ opening: @escaping @Sendable () -> Void) { openings.addOperation { [self] in if !isStopping { opening() } } }
 
-    /// The next start begins the unfinished checks again.
+    /// Interrupts the running checks. The next start runs the unfinished ones again.
     func interrupt() { stopping.store(true, ordering: .relaxed) }
 
     func waitForOpenings() { openings.waitUntilAllOperationsAreFinished() }

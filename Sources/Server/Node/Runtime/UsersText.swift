@@ -26,7 +26,7 @@ struct UsersText {
         self.firstLine = firstLine
     }
 
-    /// With the passwords of this process's variables and this machine's files.
+    /// Parses the users, with passwords from this process's environment and this machine's files.
     func users() throws(ConfigurationProblem) -> Users {
         try refusePlaceholders()
         return try parsed { text throws(UsersFileError) in try Users(text: text) { try password(from: $0) } }
@@ -40,7 +40,7 @@ struct UsersText {
     /// Whether the lines let no user log in. This needs none of the passwords.
     var locksEverybodyOut: Bool { (try? Users(text: text) { _ in "" })?.locksEverybodyOut == true }
 
-    /// Warns of passwords that are probably not what the operator thinks. The warnings do not show them, since they may be meant.
+    /// Warnings about passwords that are probably not what the operator expects. They do not show the password, since it may be intended.
     var passwordWarnings: [String] { ((try? passwordSources()) ?? []).compactMap(warning) }
 
     var passwordPaths: [String] {
@@ -52,7 +52,7 @@ struct UsersText {
         }
     }
 
-    /// Nothing expands a placeholder, so everybody who has seen the template would know the password.
+    /// Refuses a password that looks like a template's placeholder. Nothing expands it, so anyone who has seen the template would know it.
     private func refusePlaceholders() throws(ConfigurationProblem) {
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
             let words = line.split(whereSeparator: \.isWhitespace)
@@ -64,7 +64,7 @@ struct UsersText {
         }
     }
 
-    /// Matches `>$NAME`, a password with `${NAME}`, `$(NAME)` or `{{NAME}}`, and the bare `>` that a template leaves of an unset variable.
+    /// Matches `>$NAME`, a password with `${NAME}`, `$(NAME)` or `{{NAME}}`, and the bare `>` that a template leaves for an unset variable.
     private static func isPlaceholder(_ rule: Substring) -> Bool {
         guard rule.first == ">" else { return false }
         let password = String(rule.dropFirst()).filter { $0 != "\"" && $0 != "'" }
@@ -76,7 +76,7 @@ struct UsersText {
         case .file(let name): return try Secret.inFile(AccessFiles.path(name, besides: path), writtenAs: name)
         case .environmentVariable(let name):
             if let password = try Secret.inEnvironment(name) { return password }
-            // The operator may have written the password in the place of its variable.
+            // Don't print the name if it may be a password that the operator wrote in its place.
             guard name.first?.isNumber == false, !name.contains(where: \.isLowercase) else {
                 throw .configuration("the variable is not set, or is empty: write its name after password-env=, and set it for the node")
             }

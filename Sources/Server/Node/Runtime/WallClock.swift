@@ -3,7 +3,7 @@ import CDispatch
 import Glibc
 
 enum WallClock {
-    /// Counted since 1970.
+    /// Microseconds since 1970.
     static func microseconds() -> UInt64 {
         var now = timespec()
         clock_gettime(CLOCK_REALTIME, &now)
