@@ -6,11 +6,11 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// What a path is that a person has given to a tool. All tools that read files ask here.
+/// Classifies a path that a user passed to a tool. All tools that read files use this.
 package enum DataPath: Hashable {
-    /// A node's directory. Its node may run.
+    /// A node's directory. The node may be running.
     case node(String)
-    /// The directory of one replica, or one of the files in it: neither has all writes by itself.
+    /// A replica's directory. A path to one of its files maps to this too, since no single file has all writes.
     case replica(String)
     /// The directory of a plain backup, which may lack files.
     case backup(String)
@@ -18,7 +18,7 @@ package enum DataPath: Hashable {
     case followed(String)
     /// A table that can be used by itself. `caveat` says what it may lack.
     case file(String, caveat: String?)
-    /// A table whose last writes are in files that the tools can't match with it.
+    /// A table whose last writes are in files that the tools can't match to it.
     case tableWithoutLog(String)
 
     package init(_ given: String) throws(ExitFailure) {
@@ -39,7 +39,7 @@ package enum DataPath: Hashable {
         if ReplicaPaths.isReplica(path) { return .replica(path) }
         if (try? ReplicaPaths.all(in: path)) != nil { return .node(path) }
         if names.contains(where: { $0.contains(".sqlite") }) { return .backup(path) }
-        // A person may have renamed a generation. Of any other folder, the tools say that it holds no replica.
+        // A generation may have been renamed. Any other folder counts as a node's, so the tools report that it holds no replica.
         return try FollowManifest.all(in: path).isEmpty ? .node(path) : .followed(path)
     }
 
@@ -73,7 +73,7 @@ package enum DataPath: Hashable {
         return .file(path, caveat: isNodesTable ? "\(given) is a copy of a node's table, and may lack its last writes" : nil)
     }
 
-    /// A former table, or one beside a damaged ledger, can only be read by itself.
+    /// Whether the file belongs to the replica in use. A previous table, or one next to a damaged ledger, can only be read by itself.
     private static func isPart(_ name: String, ofReplica folder: String) -> Bool {
         guard name.hasPrefix("table") else { return name.hasPrefix("ledger.sqlite") }
         guard let current = try? StoredReplica(directory: folder).tablePath else { return false }
@@ -86,13 +86,13 @@ package enum DataPath: Hashable {
         return parent.isEmpty ? "." : parent
     }
 
-    /// The directory whose `LOCK` says whether the replica's node runs.
+    /// The node directory of a replica. Its `LOCK` says whether the node is running.
     package static func node(ofReplica path: String) -> String {
         let folder = parent(of: path)
         return URL(fileURLWithPath: folder).standardized.lastPathComponent == ClusterDescription.mapName ? parent(of: folder) : folder
     }
 
-    /// What a single table lacks.
+    /// For a single table, a warning about what it lacks.
     package var warning: String? {
         switch self {
         case .file(_, let caveat): caveat
@@ -101,7 +101,7 @@ package enum DataPath: Hashable {
         }
     }
 
-    /// The replicas in a node's directory. It leaves out a person's copies of them, such as `shard1.bak`, and says so.
+    /// The replicas in a node's directory. Skips manual copies, such as `shard1.bak`, with a warning.
     package static func replicas(ofNode path: String) throws(ExitFailure) -> [String] {
         let held = HeldReplicas(in: path)
         let all = try ReplicaPaths.all(in: path)

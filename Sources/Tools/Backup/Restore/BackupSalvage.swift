@@ -4,17 +4,17 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// What `decree restore --salvage` takes from a plain backup, in a directory or in one file. The hashes of its tables do not count.
+/// What `decree restore --salvage` recovers from a plain backup, which is a directory or one file. The tables' hashes are ignored.
 struct BackupSalvage {
     private typealias File = (shard: String, path: String, slot: TableSalvage.AppliedSlotHint)
 
     private(set) var clusterName: String
-    /// The paths of the fresh tables, by their shards' names.
+    /// The paths of the new tables, by shard name.
     private(set) var tables: [String: String] = [:]
     private(set) var found = SalvageReport()
-    /// The shards that the backup itself may have had only in part.
+    /// The shards that may already have been incomplete in the backup.
     private(set) var incomplete: [String] = []
-    /// Nil if the backup does not have them any more.
+    /// Nil if the users can't be recovered from the backup.
     private(set) var users: SavedUsers?
 
     init(_ path: String, for cluster: ClusterDescription, report: (String) -> Void, target: (_ shard: String) -> String) throws {
@@ -64,7 +64,7 @@ struct BackupSalvage {
 }
 
 extension ReplicaOwner {
-    /// The owner of a table that no node has yet.
+    /// The owner for a table that belongs to no node yet.
     init(backupOf shard: String, in cluster: String) {
         self.init(cluster: cluster, nodeName: "", node: NodeID(rawValue: 1), shardName: shard, shard: ShardID(name: shard))
     }

@@ -7,23 +7,23 @@ import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 
-/// Why `--before` may not show these keys as they were just before the command.
+/// A reason why `--before` might not restore these keys exactly as they were just before the command.
 package struct BoundaryDoubt {
     let shard: String
     let keys: [Key]
     package let text: String
 }
 
-/// Where the logs end for `--before` a command (docs/internals/backups.md, "Before a command"). The command's own shards end by its entries,
-/// and the others by its time.
+/// Where each log ends for a restore `--before` a command (docs/internals/backups.md, "Before a command"). The shards that have a part of
+/// the command end just before that part. The others end by the command's time.
 struct CommandBoundary {
-    /// The parts of a flush that is no transaction reach the shards within this time.
+    /// The parts of a non-transactional flush reach all shards within this time.
     private static let flushMilliseconds: UInt64 = 10_000
-    /// A single node stamps the neighbouring commands of a pipeline within this time.
+    /// A single node stamps adjacent commands of a pipeline within this time of each other.
     private static let pipelineMilliseconds: UInt64 = 100
 
     private let name: CommandName
-    /// No log says which node has stamped an entry, so this holds only for a single node.
+    /// Whether all stamps come from one clock. Logs don't record which node stamped an entry, so this is true only for a single node.
     private let hasOneClock: Bool
     private let named: LoggedShard
     private let entry: Entry
@@ -35,13 +35,14 @@ struct CommandBoundary {
     private(set) var ends: [Slot] = []
     private var doubts: [BoundaryDoubt] = []
 
-    /// The ID of the command, if it is a transaction across shards.
+    /// The command's ID, if it is a cross-shard transaction.
     var transaction: TransactionID? { command?.mutation.prepareRequest?.id }
 
-    /// Whether a later end would keep the command there. Any other shard's part is of a transaction, which then lacks its part in the named one.
+    /// Whether the shard's end must not move later, because the command would then be restored. Any other shard's part belongs to a
+    /// transaction, which still lacks its part in the named shard.
     func isFinal(in shard: String) -> Bool { shard == named.name || isFlush && anchors[shard] != nil }
 
-    /// The entry's commands up to the named one.
+    /// The entry's commands, up to and including the named one.
     private var commands: [LoggedCommand] { (command?.mutation.loggedCommands ?? []).filter { $0.position ?? 0 <= name.position ?? .max } }
     private var isFlush: Bool { command?.mutation.bringsFlush == true }
     private var isInPipeline: Bool { if case .shared? = command?.mutation { true } else { false } }
@@ -83,8 +84,8 @@ struct CommandBoundary {
         return part.previous
     }
 
-    /// The shard's part of the command. Of a flush that is no transaction, it is the nearest one. A part that was sent again counts with
-    /// its first entry.
+    /// The slot of the shard's part of the command. For a non-transactional flush, that is the flush nearest in time. If the part was
+    /// retried, its first entry counts.
     private func part(in shard: LoggedShard) throws(StorageError) -> Slot? {
         let own: Slot? = shard.name == named.name ? name.slot : nil
         guard let command, isFlush || own == nil && command.mutation.prepareRequest?.participants.contains(shard.name) == true else {
@@ -106,7 +107,8 @@ struct CommandBoundary {
         return found.first { $0.id == id }?.slot
     }
 
-    /// No log has the order of two shards' commands. Their stamps give it, unless they are of two clocks, or the commands of one pipeline.
+    /// The end of a shard that has no part of the command. No log orders commands across shards, so stamps decide. Records a doubt where
+    /// they can't: if they come from two clocks, or the commands may belong to one pipeline.
     private mutating func endByTime(of shard: LoggedShard) throws -> Slot {
         var end: Slot = try shard.end(at: time)
         guard !isFlush, let kind = (name.position == nil ? commands.first : commands.last)?.commandNames.first else {
@@ -116,7 +118,7 @@ struct CommandBoundary {
             for row in entries {
                 let otherTime: UInt64 = shard.times.estimatedUnixMilliseconds(of: row)
                 let distance: UInt64 = max(otherTime, time) - min(otherTime, time)
-                // The named shard's log orders a transaction that has a part there.
+                // Skip a transaction that has a part in the named shard, whose log already orders it.
                 guard distance <= EntryWriteTimes.clockSkewMillisecondsMax, let other = row.entry.command,
                     other.mutation.prepareRequest?.participants.contains(named.name) != true
                 else { continue }
@@ -125,7 +127,7 @@ struct CommandBoundary {
                     guard hasOneClock else { return true }
                     guard $0.commandNames.first == kind else { return distance <= Self.pipelineMilliseconds }
                     if otherTime == time { end = min(end, row.slot.previous) }
-                    // The same command from the first one of its entry on is taken for the rest of the mistake, and is left out.
+                    // If an entry's first command is named, later commands of its kind count as part of the mistake, and are left out.
                     return (name.position ?? 0 > 0 || otherTime < time) && (isInPipeline || distance <= Self.pipelineMilliseconds)
                 }
                 guard let first = doubtful.first else { continue }
@@ -139,7 +141,7 @@ struct CommandBoundary {
         return end
     }
 
-    /// The earlier commands of the named entry, as an entry of their own.
+    /// The commands that precede the named one in its entry, repackaged as an entry of their own.
     var earlierCommands: (shard: LoggedShard, command: SessionCommand, stamp: Stamp)? {
         guard let command, let position = name.position, commands.count > 1 else { return nil }
         let mutation: Mutation
@@ -157,10 +159,11 @@ struct CommandBoundary {
         return (named, shorter, entry.stamp)
     }
 
-    /// The tables are at the cut, and have not been settled. `isLeftOut` says whether the restore aborts a transaction that was committed.
+    /// Returns all doubts. Call this while the tables are at the cut, before their unfinished writes are settled. `isLeftOut` says whether
+    /// the restore aborts a transaction that had committed.
     func doubts(at cut: BackupCut, of shards: [LoggedShard], isLeftOut: (TransactionID) throws -> Bool) throws -> [BoundaryDoubt] {
         var result = self
-        // A flush meets every command in flight. None of those had been answered when the flush came.
+        // A flush conflicts with every command in flight, but none of those had been answered when it arrived.
         for shard in shards where !isFlush {
             guard let anchor = anchors[shard.name], let part = try shard.log.entry(at: anchor.next)?.command else { continue }
             let keys: [Key] = (shard.name == named.name ? commands : part.mutation.loggedCommands).flatMap(\.writtenKeys)

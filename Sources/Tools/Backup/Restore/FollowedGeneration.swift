@@ -9,7 +9,7 @@ package import DecreeStorage
 package struct FollowedGeneration: Sendable {
     package let directory: String
     let manifest: FollowManifest
-    /// What the operator has to know of the choice of this generation.
+    /// Notes for the operator about how this generation was chosen.
     private(set) var notes: [String] = []
     private(set) var hold: GenerationHold?
 
@@ -18,10 +18,10 @@ package struct FollowedGeneration: Sendable {
         self.directory = directory
     }
 
-    /// The newest one in the follower's directory that reaches the point. Nil if that is no such directory.
-    /// With `salvages`, a damaged log or a cut snapshot is no obstacle.
+    /// Finds the newest generation in the follower's directory that reaches the point. Nil if `path` is not such a directory. With
+    /// `salvages`, a damaged log or a truncated snapshot is tolerated.
     static func find(_ point: RestorePoint, in path: String, salvages: Bool = false) throws -> FollowedGeneration? {
-        // In a copy of a running follower's directory, a cut snapshot is normal, and the generation before it is whole.
+        // In a copy of a running follower's directory, a truncated snapshot is normal, and the previous generation is complete.
         if salvages, let whole = try? find(point, in: path) { return whole }
         let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(inCopy: path)
         let unlisted: [String] = FollowManifest.generations(in: path).filter { !listed.map(\.directory).contains($0) }
@@ -33,7 +33,7 @@ package struct FollowedGeneration: Sendable {
         var notes: [String] = []
         for (directory, manifest) in listed.reversed() {
             if point == .end, all.contains(where: { notes.isEmpty || $0.manifest.until >= manifest.until }) { break }
-            // The logs of other generations would cost time, and the follower may delete them meanwhile.
+            // Skip the logs of other generations: reading them takes time, and the follower may delete them meanwhile.
             guard manifest.mayReach(point) else {
                 all.insert(FollowedGeneration(manifest, in: directory), at: 0)
                 continue
@@ -78,7 +78,7 @@ package struct FollowedGeneration: Sendable {
         let reaching: [FollowedGeneration] = try all.filter { try $0.reaches(point) }
         let flushing: [FollowedGeneration] = try reaching.filter { try $0.entry(at: point)?.row.entry.flush != nil }
         if case let candidates = flushing.isEmpty ? reaching : flushing, var newest = candidates.last {
-            // A restored cluster uses the same slots again.
+            // A restored cluster reuses the same slots.
             if let other = try candidates.first(where: {
                 try $0.entry(at: point)?.row.entry.stamp != newest.entry(at: point)?.row.entry.stamp
             }) {
@@ -112,14 +112,14 @@ package struct FollowedGeneration: Sendable {
         }
     }
 
-    /// Nil unless the point names an entry of this generation.
+    /// The entry that the point names, with its log. Nil if it is not in this generation.
     private func entry(at point: RestorePoint) throws(StorageError) -> (row: SlottedEntry, log: BackupLog)? {
         guard case .before(let name) = point, let shard = manifest.shard(with: name) else { return nil }
         let log: BackupLog = manifest.log(of: shard, in: directory, .onRealFileSystem())
         return try log.entry(at: name.slot).map { (SlottedEntry(slot: name.slot, entry: $0), log) }
     }
 
-    /// Takes as long as reading all snapshots.
+    /// Verifies the snapshots, which reads all of them in full.
     func checkFiles() throws(ExitFailure) { for shard in manifest.shards where shard.slot > 0 { try checkSnapshot(of: shard) } }
 
     func checkSnapshot(of shard: FollowManifest.Shard) throws(ExitFailure) {
@@ -127,7 +127,7 @@ package struct FollowedGeneration: Sendable {
         try BackupManifest.check(path, bytes: shard.bytes, hash: shard.hash, shard.seal, listedIn: FollowManifest.name)
     }
 
-    /// Each table is a copy at its `path`.
+    /// Copies each shard's snapshot to its `path`, and pairs it with its log.
     package func shards(environment: StorageEnvironment, path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
         try manifest.shards.map { (shard) throws(StorageError) in
             let table = BackupTable(path: path(shard.name), environment: environment)
@@ -149,7 +149,7 @@ package struct FollowedGeneration: Sendable {
         return FileLookup.mayExist(path) ? try ParsedFile(path: path).cluster : nil
     }
 
-    /// Like `shards`, but each table has only the sound rows of its snapshot.
+    /// Like `shards`, but each table gets only the intact rows of its snapshot.
     func salvagedShards(found: inout SalvageReport, path: (_ shard: String) -> String) throws -> [LoggedShard] {
         try manifest.shards.map { shard in
             let table = BackupTable(path: path(shard.name), environment: .onRealFileSystem())

@@ -6,18 +6,18 @@ import DecreeSQLite
 package import DecreeSharding
 package import DecreeStorage
 
-/// One shard's log in one generation, or in a node.
+/// One shard's log, in one generation or in a node's directory.
 package struct LogStretch {
     package let shard: String
-    /// The genesis of its group, where it is known.
+    /// The genesis of its group, if known.
     package let genesis: String?
     package let log: BackupLog
-    /// The generation before has the entries up to here. Nil if there is none, or a gap lies between them.
+    /// The last slot that the previous generation also has. Nil if there is no previous generation, or a gap lies between them.
     package let repeatedUpTo: Slot?
     /// The slot of the table that `copySnapshot` makes. Nil if there is no table that the log continues.
     package let snapshotSlot: Slot?
     package let copySnapshot: @Sendable (BackupTable) throws -> Void
-    /// No entry before the log has a later stamp.
+    /// An upper bound on the stamps of the entries before the log.
     package let stampBeforeLog: () throws -> Stamp
 
     package init(
@@ -42,7 +42,7 @@ package struct FollowedLogs {
         package let stretches: [LogStretch]
         /// In milliseconds since 1970.
         package let times: ClosedRange<UInt64>
-        /// False for the first one, and behind a gap.
+        /// Whether this generation continues the previous one. False for the first one, and after a gap.
         package let isContinuation: Bool
 
         package init(cluster: ClusterDescription?, stretches: [LogStretch], times: ClosedRange<UInt64>, isContinuation: Bool) {
@@ -58,18 +58,18 @@ package struct FollowedLogs {
 
     /// Oldest first.
     package private(set) var generations: [Generation] = []
-    /// Lines for the user, about files that end early.
+    /// Warnings for the user about files that end early.
     package private(set) var warnings: [String] = []
-    /// The caller keeps it for as long as it reads the logs.
+    /// The caller must keep this for as long as it reads the logs.
     package let hold: GenerationHold?
-    /// The beginning of the first generation, if that was left out.
+    /// The start time of the oldest generation, if that one was skipped.
     private let oldest: UInt64?
 
-    /// It leaves out the generations that end before `time`, and with `last` those behind that directory.
+    /// Skips the generations that end before `time`, and those after the directory `last`.
     package init(in path: String, since time: UInt64 = 0, through last: String? = nil) throws {
         var all = try FollowManifest.all(inCopy: path)
         if let index = all.firstIndex(where: { $0.directory == last }) { all.removeLast(all.count - index - 1) }
-        // A snapshot may have entries of a leader whose clock was ahead.
+        // A snapshot may contain entries from a leader whose clock was ahead.
         let first: Int = all.lastIndex { $0.manifest.since + EntryWriteTimes.clockSkewMillisecondsMax <= time } ?? 0
         oldest = all.prefix(first).first?.manifest.since
         hold = all.dropFirst(first).first.map { GenerationHold($0.directory) }
@@ -85,7 +85,8 @@ package struct FollowedLogs {
         throw ExitFailure.configuration("\(path) has no complete restore point: wait for the follower, or copy its directory again")
     }
 
-    /// Returns a time since which the logs have the command, with its parts in other shards. Nil if no generation has that slot.
+    /// Returns a time from which to read the logs so that they include the command, and its parts in other shards. Nil if no generation has
+    /// that slot.
     package static func time(before name: CommandName, in path: String) throws -> UInt64? {
         let found: [(directory: String, entry: Entry, since: UInt64)] = try FollowManifest.all(inCopy: path).compactMap {
             directory, manifest in
@@ -93,7 +94,7 @@ package struct FollowedLogs {
             return try log?.entry(at: name.slot).map { (directory, $0, manifest.since) }
         }
         guard let last = found.last else { return nil }
-        // A restored cluster uses the same slots again.
+        // A restored cluster reuses the same slots.
         if let other = found.first(where: { $0.entry.stamp != last.entry.stamp }) {
             throw ExitFailure.configuration("\(other.directory) and \(last.directory) have different entries at \(name): name one of them")
         }
@@ -124,7 +125,7 @@ package struct FollowedLogs {
                 isContinuation: isContinuation))
     }
 
-    /// Says how far back the logs reach, and how to reach further.
+    /// A message that says how far back the logs reach, and how to reach further.
     package var reach: String {
         var spans: [ClosedRange<UInt64>] = []
         for generation in generations {

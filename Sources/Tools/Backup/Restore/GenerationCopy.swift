@@ -2,18 +2,19 @@ import DecreePaxos
 import DecreeSQLite
 package import DecreeStorage
 
-/// What the files of a generation hold. In a copy of a running follower's directory, each file is of another moment (docs/internals/backups.md, "Copies of its directory").
+/// What a generation's files actually contain. In a copy of a running follower's directory, each file was copied at a different moment
+/// (docs/internals/backups.md, "Copies of its directory").
 package struct GenerationCopy {
-    /// As of the last round that the files have wholly. Nil if they have none.
+    /// The manifest as of the last round that the files fully contain. Nil if there is no such round.
     package private(set) var manifest: FollowManifest?
-    /// Why that is not the last round that they list.
+    /// Why that is not the last listed round.
     private(set) var shortfall: String?
-    /// No copying explains the shortfall.
+    /// Whether the shortfall is damage, which an incomplete copy can't explain.
     private(set) var isDamaged: Bool = false
 
-    /// It reads all logs. A salvage also takes snapshots that are missing or cut short.
+    /// Reads all logs. With `salvages`, missing or truncated snapshots are accepted.
     package init(_ listed: FollowManifest, in directory: String, environment: StorageEnvironment, salvages: Bool = false) throws {
-        // A snapshot that can't be looked at is not gone, and an older generation must not take its place.
+        // Throw if a snapshot is inaccessible. It is not missing, so an older generation must not be used instead.
         for shard in listed.shards where shard.slot > 0 {
             _ = try environment.fileSystem.byteCount(of: FollowManifest.tablePath(of: shard.name, in: directory))
         }
@@ -27,7 +28,7 @@ package struct GenerationCopy {
             shortfall = damage?.description ?? shortfall ?? "the log of \(shard.name) ends before slot \(shard.end)"
             isDamaged = isDamaged || damage != nil
             guard listed.round == nil else { continue }
-            // Release 0.3.0 has noted no rounds. The missing entries are no older than the last one.
+            // Release 0.3.0 recorded no rounds. The missing entries are at least as recent as the last one present.
             let time: UInt64? = try last.map {
                 try listed.log(of: shard, in: directory, environment).entryWriteTimes().estimatedUnixMilliseconds(of: $0)
             }

@@ -1,10 +1,11 @@
 import Glibc
 
-/// Keeps `decree backup --follow` from deleting a generation, and all later ones, while a tool reads them. It is a shared lock on the directory.
+/// A shared lock on a generation's directory. It keeps `decree backup --follow` from deleting that generation, and all later ones, while a
+/// tool reads them.
 package final class GenerationHold: Sendable {
     private let descriptor: Int32
 
-    /// Where the lock can't be taken, the reader does without it.
+    /// If the lock can't be taken, the reader continues without it.
     init(_ directory: String) {
         descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if descriptor >= 0 { flock(descriptor, LOCK_SH | LOCK_NB) }

@@ -4,15 +4,15 @@ import DecreeReplica
 package import DecreeShardState
 package import DecreeSharding
 
-/// Which table has the valid rows of which keys, also in the middle of a split or a merge.
+/// Which table has the valid rows for each key range, even in the middle of a split or a merge.
 package struct KeyHolders {
-    /// By the name of the shard.
+    /// The key ranges of each table, by shard name.
     package private(set) var ranges: [String: [KeyBounds]]
-    /// The shards whose tables still have keys that a later one has got.
+    /// The shards whose tables still claim keys that a later owner has already received.
     package private(set) var lagging: Set<String> = []
     private let transfers: [String: KeyTransfers]
 
-    /// Keys that are being handed over are served by neither shard. The former one has their last state until the other one has opened.
+    /// During a handover, neither shard serves the keys. The source has their latest state until the receiver has opened.
     package init(_ transfers: [String: KeyTransfers]) {
         self.transfers = transfers
         let byNumber: [UInt32: KeyTransfers] = Dictionary(transfers.map { (ShardID(name: $0).rawValue, $1) }) { $1 }
@@ -27,7 +27,7 @@ package struct KeyHolders {
         self.ranges = ranges
     }
 
-    /// The replicas of two shards may be far apart. Of the tables that have a key, the last one on its way counts.
+    /// For replicas of different shards, which may be far apart in time. If several tables have a key, its most recent owner wins.
     package init(_ transfers: [String: KeyTransfers], laggingIn cluster: ClusterDescription) {
         self.init(transfers)
         for stretch in cluster.history.stretches {
@@ -53,7 +53,8 @@ package struct KeyHolders {
         if case .split = transfer.link { .first } else { .mergeFrom(ShardID(name: shard).rawValue) }
     }
 
-    /// A table that does not know its range yet counts only for the keys with which the cluster file lets it begin.
+    /// Throws if two tables have the same keys or, unless `allowsGaps`, if keys that move are in none. A table that does not know its range
+    /// yet counts only for its initial range in the cluster file.
     package func check(against cluster: ClusterDescription, allowsGaps: Bool) throws(ExitFailure) {
         let known: [KeyBounds] = ranges.filter { transfers[$0.key]?.incoming != nil }.values.joined().sorted {
             $0.lower.lexicographicallyPrecedes($1.lower)
@@ -68,7 +69,7 @@ package struct KeyHolders {
                 rest.flatMap { $0.subtracting(range) }
             }
             guard let keys = missing.first else { continue }
-            // An outdated cluster file knows nothing of a split. The table does.
+            // An outdated cluster file does not know of a split, but the table does.
             let haveLeft: Bool = transfers[origin.name]?.all.contains { $0.hasLeft && $0.keys.contains(keys.lower) } ?? false
             guard haveLeft || origin.isRemoved || cluster.history.family(of: origin).count > 1 || origin.target != nil else {
                 continue
@@ -80,7 +81,7 @@ package struct KeyHolders {
         }
     }
 
-    /// Whether the tables are those of these shards, with all their splits and merges finished.
+    /// Whether the tables match the shards of `cluster`, with all splits and merges finished.
     func fit(_ cluster: ClusterDescription) -> Bool {
         func outline(_ transfers: KeyTransfers) -> [KeyTransfer] {
             transfers.all.filter { $0.stage != .calledOff }.map {
@@ -92,7 +93,8 @@ package struct KeyHolders {
             && cluster.shards.allSatisfy { transfers[$0.name].map(outline) == outline(KeyTransfers(finished: $0, in: cluster.history)) }
     }
 
-    /// A table remembers each shard with which it has exchanged keys. If the file did not, a new shard could take that name, and get no keys.
+    /// Whether the tables and the cluster file know of the same removed shards. A table remembers each shard that it exchanged keys with.
+    /// If the file did not, a new shard could reuse that name, and would receive no keys.
     func agreeOnRemovedShards(with cluster: ClusterDescription) -> Bool {
         let others = Set<UInt32>((cluster.shards + cluster.removedShards.filter(\.isCalledOff)).map(\.id.rawValue))
         func links(_ transfers: KeyTransfers) -> [KeyTransfer.Link: KeyBounds] {

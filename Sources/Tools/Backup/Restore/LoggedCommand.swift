@@ -6,7 +6,7 @@ package import DecreeStorage
 
 /// How `decree history` names a command: `SHARD:SLOT`, or `SHARD:SLOT.POSITION` for one of several in that entry.
 package struct CommandName: Hashable, Sendable, CustomStringConvertible {
-    /// It may be left out if there is only one.
+    /// Optional if the cluster has only one shard.
     package let shard: String?
     package let slot: Slot
     /// Nil stands for the whole entry.
@@ -32,12 +32,12 @@ package struct CommandName: Hashable, Sendable, CustomStringConvertible {
     package func isOf(_ name: String, shardCount: Int) -> Bool { shard == name || shard == nil && shardCount == 1 }
 }
 
-/// What one client has sent as one act, or one shard's part of that: a write, a transaction or a script.
+/// One client request, or one shard's part of it: a write, a transaction or a script.
 package struct LoggedCommand {
-    /// Nil unless its entry has commands of a pipeline, or of several clients.
+    /// The command's position in its entry. Nil unless the entry has commands from a pipeline, or from several clients.
     package let position: Int?
     package let writes: [AnyWrite]
-    /// Whether the writes are the result of a script, or of a command that has read several shards.
+    /// Whether the writes are the result of a script, or of a command that read several shards.
     package var isResult = false
 
     package var writtenKeys: [Key] { writes.flatMap(\.operation.writtenKeys) }
@@ -45,7 +45,7 @@ package struct LoggedCommand {
 }
 
 extension Mutation {
-    /// Nil unless it is a transaction, or prepares one.
+    /// The transaction that this mutation runs or prepares, if any.
     package var transaction: DecreeShardState.Transaction? {
         switch self {
         case .transaction(let transaction): transaction
@@ -56,7 +56,7 @@ extension Mutation {
 
     package var prepareRequest: PrepareRequest? { if case .twoPhase(.prepare(let request)) = self { request } else { nil } }
 
-    /// The clients' commands in it, in their order.
+    /// The client commands in this mutation, in order.
     package var loggedCommands: [LoggedCommand] {
         if case .write(let write) = self { return [LoggedCommand(position: nil, writes: [write])] }
         if case .shared(let shared) = self { return shared.writes.enumerated().map { LoggedCommand(position: $0, writes: [$1]) } }
@@ -78,7 +78,7 @@ extension Entry {
 extension WriteOperation {
     package var writtenKeys: [Key] { keyUses.filter { $0.access.contains(.write) }.map(\.key) }
 
-    /// The names of the Redis commands that stand for it, in capitals. Of several commands with the same effect, the log knows only one.
+    /// The names of the equivalent Redis commands, in upper case. The log does not distinguish commands that have the same effect.
     package var commandNames: [String] {
         redisCommand.requests.compactMap { $0.first.map { String(decoding: $0, as: UTF8.self) } }.filter { $0 != "SELECT" }
     }

@@ -5,9 +5,10 @@ import DecreeShardState
 import DecreeSharding
 import DecreeStorage
 
-/// The steps of splits and merges in one shard's log that depend on the other shard (docs/internals/backups.md, "Going back").
+/// The split and merge steps in one shard's log that depend on a step in the other shard (docs/internals/backups.md, "Going back").
 ///
-/// A step may stand in the log several times, and only applying tells which one counts. So its first entry needs the last entry of the step before.
+/// A step may appear in the log several times, and only applying the log tells which entry took effect. So a step's first entry is taken to
+/// depend on the last entry of the step before it.
 struct MoveLog {
     private typealias Attempts = [UInt64: ClosedRange<UInt64>]
 
@@ -15,11 +16,11 @@ struct MoveLog {
     private let before: KeyTransfers
     private var handOvers: [KeyTransfer.Link: Attempts] = [:]
     private var opens: [KeyTransfer.Link: Attempts] = [:]
-    /// For each attempt, the `slotsBefore` of its first `open`: the slot of the hand-over, plus the source's own `slotsBefore` at that slot.
+    /// For each attempt, the `slotsBefore` of its first `open`: the slot of the handover, plus the source's own `slotsBefore` at that slot.
     private var slotsBeforeOfOpens: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
-    /// For each attempt, the highest `slotsBefore` that a hand-over in this log may have sent to the receiver.
+    /// For each attempt, the highest `slotsBefore` that a handover in this log may have sent to the receiver.
     private var slotsBeforeOfHandOvers: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
-    /// An upper bound of the shard's own `slotsBefore`, as of the entries that have been taken. It also counts entries that were refused.
+    /// An upper bound on the shard's own `slotsBefore`, as of the entries scanned so far. It also counts entries that were refused.
     private var ownSlotsBeforeMax: UInt64
     /// The first deletion of rows that have moved, and the newest attempt that had been handed over by then.
     private var removals: [KeyTransfer.Link: (slot: UInt64, attempt: UInt64)] = [:]
@@ -53,23 +54,24 @@ struct MoveLog {
         }
     }
 
-    /// Returns the slot of the attempt's last hand-over. Nil if the log ends before the one that the receiver's `open` follows, which
-    /// has this `slotsBefore`. The log may then still have hand-overs that were refused because keys were locked.
+    /// Returns the slot of the attempt's last handover. Nil if the log ends before the handover that the receiver's `open`, with this
+    /// `slotsBefore`, followed. Such a log may still have handovers that were refused because keys were locked.
     private func lastHandOver(_ link: KeyTransfer.Link, attempt: UInt64, reaching slotsBefore: UInt64) -> UInt64? {
         slotsBeforeOfHandOvers[link]?[attempt] ?? 0 >= slotsBefore ? handOvers[link]?[attempt]?.upperBound : nil
     }
 
-    /// Whether the shard has given all its keys away.
+    /// Whether the shard has handed over all its keys in a merge.
     var hasMerged: Bool {
         before.merge?.stage ?? .copying >= .handedOver || removals.keys.contains { if case .mergeInto = $0 { true } else { false } }
     }
 
-    /// Whether the shard has begun to serve the keys that come this way. Only the last attempt can have opened.
+    /// Whether the shard serves the keys that arrive over `link` by `slot`. Only the last attempt can have opened.
     func hasOpened(_ link: KeyTransfer.Link, by slot: UInt64) -> Bool {
         before[link]?.hasArrived == true || opens[link]?.max { $0.key < $1.key }?.value.lowerBound ?? .max <= slot
     }
 
-    /// A shard without a log holds nothing back. With `sourcesMayLag`, neither does one whose log ends before its hand-over.
+    /// The dependencies between the logs' steps. A shard without a log imposes none. With `sourcesMayLag`, neither does a source whose log
+    /// ends before its handover.
     static func steps(_ logs: [String: MoveLog], of cluster: ClusterDescription, sourcesMayLag: Bool) -> [MoveStep] {
         (cluster.shards + cluster.removedShards).flatMap { shard -> [MoveStep] in
             let source: ShardDescription? = shard.source.flatMap { cluster.history[$0] }

@@ -8,7 +8,7 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// `decree restore`: makes the directory of one node of a new cluster, while no node of that cluster runs.
+/// `decree restore`: creates the directory of one node of a new cluster, while no node of that cluster is running.
 package struct NodeRestore {
     private let source: RestoreSource
     private let cluster: ClusterDescription
@@ -16,10 +16,11 @@ package struct NodeRestore {
     private let directory: String
     /// The source's cluster file, if the node is to run with it.
     private var savedText: String?
-    /// False if the map stands in for the cluster file. It lacks `tls` and the users, so no node may run with it.
+    /// False if the map is used in place of the cluster file. The map lacks `tls` and the users, so no node may run with it.
     private var knowsAccess = true
 
-    /// Without `configurationPath` the source's cluster file counts. Without `nodeName` it is the source's node, or the cluster's only one.
+    /// `configurationPath` defaults to the source's cluster file. `nodeName` defaults to the cluster's only node, or else the source's
+    /// node.
     package init(_ source: RestoreSource, configurationPath: String?, nodeName: String?, directory: String) throws(ExitFailure) {
         let map = configurationPath == nil ? try source.mapInPlaceOfFile() : nil
         let (file, path) = if let map { (file: map, path: "the map") } else { try source.clusterFile(configurationPath) }
@@ -60,12 +61,12 @@ package struct NodeRestore {
         if let loss { throw loss }
     }
 
-    /// No node starts in the directory until this has succeeded. Otherwise it would start empty after a refused, failed or interrupted restore.
-    /// Returns `PastTables.loss`.
+    /// Fills the directory, and returns `PastTables.loss`. A marker keeps nodes from starting there until this succeeds. Otherwise a node
+    /// would start empty after a refused, failed or interrupted restore.
     private func fill(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure) -> ExitFailure? {
         let plain: String? = try source.backup(of: cluster)
         let scratch: String = "\(directory)/\(UnfinishedRestoreMarker.scratchFolderName)"
-        // What needs no whole file is refused before anything is made.
+        // Run the checks that need not read whole files before creating anything.
         _ = try plain.map { (path) throws(ExitFailure) in try RestorePlan(backup: path, cluster: cluster, node: node.id) }
         var loss: ExitFailure? = plain.flatMap(source.loss(ofBackup:))
         try failing {
@@ -101,7 +102,7 @@ package struct NodeRestore {
             let replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard),
                 createsReplicaAsWitness: item.shard.witnesses.contains(node.id))
-            // The copy of a backup in one file has the hashes of its users until it becomes a table.
+            // Keep the folder private: the copy of a single-file backup holds its users' password hashes until it becomes a table.
             let isPrivate = try StoredACLUsers.json(inBackup: item.path) != nil && mkdir(replica.path, 0o700) == 0
             let origin: Origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
             if isPrivate {
@@ -113,7 +114,7 @@ package struct NodeRestore {
         try HeldReplicas(in: directory).add(plan.items.map(\.shard.name))
     }
 
-    /// The node starts with its copy, and writes that into the new cluster's map.
+    /// Writes the node's copy of the users. The node starts with that copy, and writes it into the new cluster's map.
     private func restoreUsers(_ users: SavedUsers?, _ report: (String) -> Void) throws {
         if let users, !users.names.isEmpty {
             let folder: String = "\(directory)/\(ClusterDescription.mapName)"
@@ -128,7 +129,7 @@ package struct NodeRestore {
         report("the node will be OPEN: the default user has no password. Beyond loopback it starts only once its cluster file has users")
     }
 
-    /// `decree serve` looks for it there.
+    /// Writes the cluster file into the node's directory, where `decree serve` looks for it.
     private func writeClusterFile(_ text: String) throws(ExitFailure) {
         try ParsedFile(text: text).write(to: "\(directory)/\(SavedClusterFile.name)")
         printNow("\(directory) has the backup's cluster file: the node starts with decree serve --node \(node.name) --data \(directory)")
@@ -137,7 +138,7 @@ package struct NodeRestore {
         }
     }
 
-    /// The files of other nodes' shards count too, so that all nodes come to the same verdict.
+    /// Includes the files of other nodes' shards, so that all nodes reach the same verdict.
     private func storedKeys(of backup: String, _ plan: RestorePlan) throws(StorageError) -> [ShardID: StoredKeyLookup?] {
         var stored: [ShardID: StoredKeyLookup?] = [:]
         for shard in cluster.shards {

@@ -8,16 +8,17 @@ import DecreeStorage
 /// The tables of a cluster as of one instant, in the shards that it had then.
 package struct PastTables {
     package let clusterName: String
-    /// By the names of their shards.
+    /// The tables' paths, by shard name.
     package let paths: [String: String]
-    /// Nil for a plain backup: its tables are not ours to move.
+    /// Which table has which keys. Nil for a plain backup, whose files must not be moved.
     package let keys: KeyHolders?
     /// The shards that may lack acknowledged writes.
     package let incomplete: [String]
-    /// Nil without logs.
+    /// Nil if the source has no logs.
     package var rewind: Rewind?
     var salvagedUsers: SavedUsers?
-    /// What the command ends with once it has written its result. Nil if the operator's keys lack no writes, or that is accepted.
+    /// The failure that the command exits with after writing its result. Nil if the requested keys lack no writes, or the user accepted
+    /// that.
     var loss: ExitFailure?
 }
 
@@ -29,8 +30,8 @@ package struct PastKeys: SavedKeys {
     private let complete: [KeyBounds]
     private let scratch: String
 
-    /// `paths` are what `--from` has named. The files that it takes lie in `parent`, or else in a temporary directory, until `body` returns.
-    /// Returns `PastTables.loss`.
+    /// Calls `body` with the keys as of `point`, and returns `PastTables.loss`. `paths` are the arguments of `--from`. Scratch files stay
+    /// in `parent`, or else in a temporary directory, until `body` returns.
     package static func with(
         _ paths: [String], at point: RestorePoint, requiring requiredKeys: KeyFilter?, in parent: String? = nil,
         _ body: (PastKeys) throws -> Void
@@ -70,7 +71,7 @@ package struct PastKeys: SavedKeys {
         for (path, ranges) in tables {
             let rows = try BackupRows(path: path, scratchPath: "\(scratch)/migrated.copy")
             libraries(rows.functionLibraries)
-            // A backup that was made during a `restore --keys` may hold that tool's half-built value, which is no user's key.
+            // A backup taken during `restore --keys` may hold that tool's half-built value, which is not a user's key.
             try rows.forEachKey(
                 where: { key in ranges.contains { $0.contains(key) } && filter.matches(key) && !ToolKeys.isDraft(key) }, body)
         }

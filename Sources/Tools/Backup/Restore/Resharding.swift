@@ -10,10 +10,11 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// Copies the keys of some tables into new ones, for the shards of another cluster file. The same input gives the same rows on every machine.
+/// Copies the keys of some tables into new tables, for the shards of another cluster file. The same input gives the same rows on every
+/// machine.
 enum Resharding {
-    /// `sources` are the paths of the tables, by their shards' names. Each new table is `NAME.sqlite` in `directory`.
-    /// Without `keys`, each table says which keys it has.
+    /// `sources` are the paths of the tables, by shard name. Each new table is `NAME.sqlite` in `directory`. If `keys` is nil, the key
+    /// ranges are read from the tables.
     static func copy(_ sources: [String: String], holding keys: KeyHolders?, into cluster: ClusterDescription, in directory: String) throws
     {
         let tables: [String: BackupTable] = sources.mapValues { BackupTable(path: $0, environment: .onRealFileSystem()) }
@@ -24,13 +25,13 @@ enum Resharding {
         var times: [String: UInt64] = [:]
         var libraries: [FunctionLibrary]?
         var progress = PeriodicLine()
-        // The newest table comes first, and gives the libraries.
+        // Start with the newest table, which supplies the function libraries.
         for (name, _) in stamps.sorted(by: { ($1.value, $0.key) < ($0.value, $1.key) }) {
             guard let path = sources[name], let ranges = holders.ranges[name], !ranges.isEmpty else { continue }
             let rows = try BackupRows(path: path, scratchPath: "\(directory)/\(name).upgraded")
             times[name] = rows.expiryClockMilliseconds
             try requireOneTime(times)
-            // A shard that has only just begun may lack them.
+            // A shard that has only just started may not have them yet.
             if libraries?.isEmpty ?? true { libraries = rows.functionLibraries }
             try rows.forEachRowInTransferFormat(in: ranges) { key, row in
                 guard let ordinal = cluster.ordinal(owning: key) else {
@@ -50,7 +51,8 @@ enum Resharding {
         }
     }
 
-    /// The new shards get the latest of these times. The time of an idle shard stands still, so a time in the past does no harm.
+    /// Throws if one shard's expiry clock is far ahead, since all new shards get the latest of these times. An idle shard's clock stands
+    /// still, so a time in the past is harmless.
     private static func requireOneTime(_ times: [String: UInt64]) throws(ExitFailure) {
         guard let latest = times.max(by: { $0.value < $1.value }), let earliest = times.min(by: { $0.value < $1.value }) else { return }
         let lead: UInt64 = latest.value - min(latest.value, max(earliest.value, UInt64(Date().timeIntervalSince1970 * 1000)))
@@ -61,7 +63,7 @@ enum Resharding {
     }
 }
 
-/// Writes the entries with which a split would fill one shard into a temporary log, so that only one table is open at a time.
+/// Fills one new shard with the same entries that a split would use. They go to a temporary log, so only one table is open at a time.
 private final class ShardFeed {
     private let table: BackupTable
     private let log: BackupLog

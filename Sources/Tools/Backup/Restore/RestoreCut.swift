@@ -15,7 +15,8 @@ struct RestoreCut {
     private let logs: [String: MoveLog]
     private let cluster: ClusterDescription
 
-    /// With `logsMayLag`, an old copy of a merged shard counts only for missing keys: its log would hold the others back.
+    /// With `logsMayLag`, an old copy of a merged shard is used only if keys are missing without it, since its log would hold the others
+    /// back.
     init(_ all: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool) throws {
         var logs: [String: MoveLog] = [:]
         for shard in all { logs[shard.name] = try MoveLog(shard.log, before: try shard.table.keyTransfers()) }
@@ -28,7 +29,7 @@ struct RestoreCut {
             try RestoreCut(all, logs.filter { !spare.map(\.name).contains($0.key) }, cluster, point, logsMayLag)
         }
         var found: RestoreCut = try cut()
-        // Each further shard may move the cut back, to before the keys of another one have arrived.
+        // Each added shard may move the cut back to before another shard's keys arrived, so repeat.
         while let needed = found.lastNeeded(of: spare) {
             invariant(spare.contains { $0.id == needed }, "each further cut uses one more shard")
             spare.removeAll { $0.id == needed }
@@ -62,21 +63,21 @@ struct RestoreCut {
         }
     }
 
-    /// The shards without a table that may have had a newer state of some keys than any table has.
+    /// The shards without a table that may have had newer values for some keys than any table has.
     var absent: [String] {
         (cluster.shards + cluster.removedShards).filter { shard in
             logs[shard.name] == nil && (shard.source != nil || shard.target != nil) && !laterShardsHaveKeys(of: shard)
         }.map(\.name)
     }
 
-    /// It may have the keys of the earlier ones too.
+    /// The last spare shard whose keys are missing. It is tried first, since it may also have the keys of earlier ones.
     private func lastNeeded(of spare: [ShardDescription]) -> ShardID? {
         let needed: [ShardID] = spare.filter { !laterShardsHaveKeys(of: $0) }.map(\.id)
         let earlier = Set<ShardID>(cluster.history.stretches.flatMap { $0.holders.filter(needed.contains).dropLast() })
         return needed.last { !earlier.contains($0) }
     }
 
-    /// Whether each key that the shard ever has is in a later one by the cut.
+    /// Whether, by the cut, every key that the shard ever owned has reached a later owner.
     private func laterShardsHaveKeys(of shard: ShardDescription) -> Bool {
         cluster.history.stretches.filter { $0.holders.contains(shard.id) }.allSatisfy { stretch in
             let way: [ShardDescription] = stretch.holders.drop { $0 != shard.id }.compactMap { cluster.history[$0] }

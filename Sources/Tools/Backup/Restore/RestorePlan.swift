@@ -7,13 +7,13 @@ package import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// Checks a backup before a node's directory is made from it: the backup must be complete. It has the shards of the cluster file.
+/// Checks that a backup is complete, before a node's directory is created from it. The backup must have the cluster file's shards.
 package struct RestorePlan: Hashable, Sendable {
     package struct Item: Hashable, Sendable {
         package let shard: ShardDescription
         package let path: String
         package let slot: Slot
-        /// Nil for a backup in one file, which has no `backup.json`.
+        /// Nil for a single-file backup, which has no `backup.json`.
         fileprivate let saved: BackupManifest.Shard?
     }
 
@@ -22,7 +22,7 @@ package struct RestorePlan: Hashable, Sendable {
     /// Warnings that do not prevent the restore.
     package let notes: [String]
 
-    /// Whether the backup has the shards of the cluster file. Otherwise its keys have to be copied into those.
+    /// Whether the backup has the same shards as the cluster file. If not, its keys must be resharded.
     package static func fits(_ path: String, _ cluster: ClusterDescription) throws(ExitFailure) -> Bool {
         if let file = try singleFile(path) {
             return cluster.shards.map(\.name) == [file.owner.shardName] && !hasOtherHistory(than: cluster) { _ in path }
@@ -31,7 +31,8 @@ package struct RestorePlan: Hashable, Sendable {
             && !hasOtherHistory(than: cluster) { "\(path)/\($0).sqlite" }
     }
 
-    /// False for a table that is damaged, or has given some of its shard's keys away: the restore goes on to refuse that one.
+    /// Whether the tables and `cluster` disagree on removed shards. False if a table is damaged, or has handed over some of its shard's
+    /// keys: the restore refuses such a table later.
     private static func hasOtherHistory(than cluster: ClusterDescription, path: (_ shard: String) -> String) -> Bool {
         var transfers: [String: KeyTransfers] = [:]
         for shard in cluster.shards {
@@ -43,7 +44,7 @@ package struct RestorePlan: Hashable, Sendable {
         return !KeyHolders(transfers).agreeOnRemovedShards(with: cluster)
     }
 
-    /// The name of the backup's cluster, and the paths of its tables by their shards' names. It reads all of them.
+    /// Verifies all tables, which reads them in full. Returns the name of the backup's cluster, and the tables' paths by shard name.
     static func checkedTables(of path: String, report: (String) -> Void) throws(ExitFailure) -> (String, [String: String]) {
         if let file = try singleFile(path) { return (file.owner.cluster, [file.owner.shardName: path]) }
         let manifest = try BackupManifest.read(path)
@@ -52,7 +53,7 @@ package struct RestorePlan: Hashable, Sendable {
         return (manifest.cluster, Dictionary(manifest.shards.map { ($0.name, "\(path)/\($0.file)") }) { $1 })
     }
 
-    /// `path` is the directory or the single file that `decree backup` has made, and `fits`. Only `checkFiles` reads whole files.
+    /// `path` is a directory or a single file from `decree backup`, for which `fits` is true. Only `checkFiles` reads whole files.
     package init(backup path: String, cluster: ClusterDescription, node: NodeID) throws(ExitFailure) {
         let name: String
         var notes: [String] = []
@@ -98,7 +99,7 @@ package struct RestorePlan: Hashable, Sendable {
         return shard.nodes?.contains(node) ?? true ? [Item(shard: shard, path: path, slot: file.appliedUpTo, saved: nil)] : []
     }
 
-    /// Takes as long as reading all the files.
+    /// Verifies the files, which reads all of them in full.
     package func checkFiles() throws(ExitFailure) {
         for item in items {
             if let saved = item.saved {
@@ -121,7 +122,7 @@ package struct RestorePlan: Hashable, Sendable {
                 + "To put keys back into a running cluster, use --keys in place of --node and --data")
     }
 
-    /// Reads the whole file, a piece at a time.
+    /// Verifies a file against its manifest entry. Reads the whole file, in chunks.
     package static func check(_ path: String, _ saved: BackupManifest.Shard) throws(ExitFailure) {
         try BackupManifest.check(path, bytes: saved.bytes, hash: saved.hash, saved.seal, listedIn: BackupManifest.name)
     }

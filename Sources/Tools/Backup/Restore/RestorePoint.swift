@@ -8,18 +8,18 @@ import DecreeShardState
 import DecreeSharding
 package import DecreeStorage
 
-/// A shard's table, which may be changed, and a log that continues it.
+/// A shard's table, which may be modified, and a log that continues it.
 package struct LoggedShard {
     package let name: String
     package let table: BackupTable
     let log: BackupLog
-    /// The last entry that the table has.
+    /// The slot of the last entry in the table.
     let start: Slot
-    /// The table has no entry of a later time, in milliseconds since 1970.
+    /// An upper bound on the times of the table's entries, in milliseconds since 1970.
     let time: UInt64
     let times: EntryWriteTimes
 
-    /// `takenBy` is a time at which the table is known to have existed. `followedUntil` is that of a follower's last round.
+    /// `takenBy` is a time at which the table is known to have existed. `followedUntil` is the time of a follower's last round.
     package init(name: String, table: BackupTable, log: BackupLog, takenBy: UInt64 = .max, followedUntil: UInt64? = nil)
         throws(StorageError)
     {
@@ -44,7 +44,7 @@ package struct LoggedShard {
         .configuration("\(name) reaches back only to \(TimeText.of(time)), slot \(start): no older table has a log")
     }
 
-    /// The last slot before an entry of a later time.
+    /// The last slot before the first entry that is later than `instant`.
     func end(at instant: UInt64) throws -> Slot {
         guard time <= instant else { throw tooEarly }
         var end: Slot = start
@@ -58,7 +58,7 @@ package struct LoggedShard {
 /// How far a restore applies the logs.
 package enum RestorePoint: Hashable, Sendable {
     case end
-    /// By the clocks of the nodes, in milliseconds since 1970.
+    /// A time by the nodes' clocks, in milliseconds since 1970.
     case until(UInt64)
     case before(CommandName)
 
@@ -68,8 +68,8 @@ package enum RestorePoint: Hashable, Sendable {
         return name.shard == nil || name.shard == shard.name || entry.flush != nil
     }
 
-    /// The shards of a continuous backup whose logs may end before the named entry. The backup goes on with the other shards while it can't
-    /// reach one, and has all writes only up to `followedUntil`.
+    /// The shards of a continuous backup whose logs may end before the named entry. While the backup can't reach one shard it continues
+    /// with the others, so it has all writes only up to `followedUntil`.
     func shardsEndingEarlier(among shards: [LoggedShard], followedUntil: UInt64, ends: [String: Slot]) throws(StorageError) -> [String] {
         guard case .before(let name) = self, let named = shards.first(where: { name.isOf($0.name, shardCount: shards.count) }),
             let entry = try named.log.entry(at: name.slot),
@@ -79,7 +79,7 @@ package enum RestorePoint: Hashable, Sendable {
         return shards.filter { ends[$0.name] == $0.log.lastSlot }.map(\.name)
     }
 
-    /// A line for the operator if the named entry holds several commands, of which they may have meant only one.
+    /// A warning if the named entry holds several commands, since the operator may have meant only one of them.
     func sharedEntryWarning(in shards: [LoggedShard]) throws(StorageError) -> String? {
         guard case .before(let name) = self, name.position == nil,
             let shard = shards.first(where: { name.isOf($0.name, shardCount: shards.count) }),
@@ -92,7 +92,7 @@ package enum RestorePoint: Hashable, Sendable {
 }
 
 extension Entry {
-    /// Nil unless the entry is a flush, or prepares one.
+    /// The entry's command, if it is a flush or prepares one.
     var flush: SessionCommand? { command.flatMap { $0.mutation.bringsFlush ? $0 : nil } }
 }
 

@@ -10,7 +10,7 @@ import DecreeStatus
 import DecreeStorage
 import Foundation
 
-/// What `decree restore --from` names. It makes a plain backup of that, for the shards of a cluster file.
+/// The source that `decree restore --from` names. It can be converted into a plain backup with the shards of a cluster file.
 package struct RestoreSource {
     private enum Kind {
         case backup(String)
@@ -20,14 +20,14 @@ package struct RestoreSource {
 
     private var kind: Kind
     private let point: RestorePoint
-    /// Whether damaged files are read as far as they go.
+    /// Whether to read as much as possible from damaged files.
     let salvages: Bool
-    /// The keys that should have all their writes up to the point. Nil if missing writes only get a warning.
+    /// The keys that should have all their writes up to the point. Nil if missing writes only cause a warning.
     private let wantedKeys: KeyFilter?
-    /// The keys for which the logs have to reach the point, or nothing is written.
+    /// The keys whose logs must reach the point. Otherwise nothing is written.
     private var requiredKeys: KeyFilter? { salvages ? nil : wantedKeys }
 
-    /// A flush that came less than this before the instant is probably the one that should be left out.
+    /// A flush less than this long before the instant is probably the one that the operator wants to leave out.
     private static let flushWarningMilliseconds: UInt64 = 60_000
 
     package init(_ paths: [String], point: RestorePoint, salvages: Bool = false, requiring requiredKeys: KeyFilter? = nil)
@@ -64,7 +64,7 @@ package struct RestoreSource {
     /// Nil unless the source is a continuous backup.
     package var generationDirectory: String? { if case .followed(let generation) = kind { generation.directory } else { nil } }
 
-    /// Brings the source's own shards to the point. `directory` exists, and gets the tables that have to be changed.
+    /// Brings the source's own shards to the point. `directory` must exist, and receives copies of the tables that need changes.
     package func tables(in directory: String, report: (String) -> Void) throws -> PastTables {
         var source = self
         var map: ParsedFile?
@@ -97,7 +97,7 @@ package struct RestoreSource {
         return (try failing { try StoppedNodes.presentFile(file, among: paths) }, own)
     }
 
-    /// The map, for the salvage of nodes whose cluster file lies elsewhere. Nil for any other source.
+    /// The map as a cluster file, when salvaging nodes whose cluster file is stored elsewhere. Nil for any other source.
     func mapInPlaceOfFile() throws(ExitFailure) -> ParsedFile? {
         guard salvages, case .nodes(let paths) = kind else { return nil }
         guard !paths.contains(where: { FileLookup.mayExist("\($0)/\(SavedClusterFile.name)") }) else { return nil }
@@ -136,7 +136,7 @@ package struct RestoreSource {
         if let loss { throw loss }
     }
 
-    /// `directory` exists, and has no tables. Returns `PastTables.loss`.
+    /// Writes a plain backup into `directory`, which must exist and have no tables. Returns `PastTables.loss`.
     func write(to directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws(ExitFailure) -> ExitFailure? {
         try failing {
             let past = try prepareTables(in: directory, for: cluster, report: report)
@@ -169,7 +169,7 @@ package struct RestoreSource {
         }
     }
 
-    /// The last users of the source, whatever the point.
+    /// The source's latest users, regardless of the point.
     private func users(of past: PastTables, report: (String) -> Void) throws -> SavedUsers? {
         switch kind {
         case .backup(let path): try salvages ? past.salvagedUsers : SavedUsers(backup: path)
@@ -218,7 +218,7 @@ package struct RestoreSource {
             let paths = Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }
             try found.lines(for: paths).forEach(report)
             incomplete.formUnion(found.incomplete)
-            // Stopped nodes have acknowledged what their logs hold, also beyond a cut that another shard's log forces.
+            // Stopped nodes acknowledged the writes in their logs, including those past a cut that another shard's log forces.
             let cutShort = nodes != nil && point == .end ? rewind.heldBackShards : []
             return PastTables(
                 clusterName: name, paths: paths, keys: rewind.keys, incomplete: incomplete.sorted(), rewind: rewind,
@@ -253,7 +253,8 @@ package struct RestoreSource {
             defer { withExtendedLifetime(nodes) {} }
             var shards = try nodes.shards(found: &found, report: report) { Self.scratchPath($0, in: directory) }
             if point == .end, !nodes.salvaged.isEmpty {
-                // A cut can't lie before a table. Otherwise one transaction would take the sound shards back to where a damaged log ends.
+                // Apply the whole logs, since a cut can't lie before a table. Otherwise one transaction would take the intact shards back
+                // to where a damaged log ends.
                 for shard in shards { try shard.table.rollForward(shard.log, through: shard.log.lastSlot) }
                 shards = try shards.map { try LoggedShard(name: $0.name, table: $0.table, log: $0.log) }
             }
@@ -261,7 +262,7 @@ package struct RestoreSource {
         }
     }
 
-    /// Throws if a required key may have been written between the end of its log and the point. It would get a value that was outdated by then.
+    /// Throws if a required key may have been written between the end of its log and the point, and so would get an outdated value.
     private func requirePoint(_ rewind: Rewind, incomplete: Set<String>, advice: String) throws(ExitFailure) {
         let short = shardsLackingWrites(rewind, incomplete: incomplete)
         guard point != .end, requiredKeys != nil, !short.isEmpty else { return }
@@ -281,7 +282,7 @@ package struct RestoreSource {
         }
     }
 
-    /// The loss that a backup's own manifest admits.
+    /// The loss that a backup's own manifest records.
     func loss(ofBackup path: String) -> ExitFailure? { loss(in: Self.incompleteShards(ofBackup: path)) }
 
     private static func incompleteShards(ofBackup path: String) -> [String] { (try? BackupManifest.read(path))?.incomplete ?? [] }
@@ -293,7 +294,7 @@ package struct RestoreSource {
         )
     }
 
-    /// Throws instead if a doubt concerns a required key.
+    /// Returns the shards that the doubts affect. With required keys, throws instead if a doubt affects one of them.
     private func shardsInDoubt(_ doubts: [BoundaryDoubt], _ report: (String) -> Void) throws(ExitFailure) -> Set<String> {
         guard let requiredKeys else {
             if let first = doubts.first { report(first.text) }
@@ -303,7 +304,7 @@ package struct RestoreSource {
         throw .configuration("nothing has changed: \(doubt.text). Use decree undo or --until, or accept that with --allow-missing-writes")
     }
 
-    /// Returns the shards that may lack acknowledged writes.
+    /// Reports what may have been lost. Returns the shards that may lack acknowledged writes.
     private func describeLosses(of shards: [LoggedShard], in nodes: StoppedNodes, _ rewind: Rewind, _ report: (String) -> Void)
         throws -> Set<String>
     {
@@ -359,7 +360,7 @@ package struct RestoreSource {
         }
     }
 
-    /// Whether the entry's timestamp lies in the future, or after those of later entries. It may then be from before the instant.
+    /// Whether the entry's timestamp is in the future, or after those of later entries. It may then have been written before the instant.
     private static func mayBeStampedTooLate(_ slot: Slot, in shard: LoggedShard) throws(StorageError) -> Bool {
         guard let row = try row(slot, in: shard) else { return false }
         let now = UInt64(Date().timeIntervalSince1970 * 1000)
@@ -390,7 +391,7 @@ package struct RestoreSource {
     }
 }
 
-/// Gives the errors of files their exit codes.
+/// Runs `body`, and converts any error to an `ExitFailure` with the right exit code.
 package func failing<Result>(_ body: () throws -> Result) throws(ExitFailure) -> Result {
     do { return try body() } catch {
         throw error as? ExitFailure ?? (error as? StorageError).map { ExitFailure($0) } ?? .inputOutput("\(error)")

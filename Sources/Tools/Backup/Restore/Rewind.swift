@@ -5,18 +5,19 @@ import DecreeShardState
 package import DecreeSharding
 import DecreeStorage
 
-/// Brings the tables of a cluster to one instant of their logs. It has each transaction wholly or not at all, and each key in one shard.
+/// Brings a cluster's tables to one instant of their logs. The result has each transaction entirely or not at all, and each key in one
+/// shard.
 package struct Rewind {
     /// The last slot of each shard's log that the point allows. The cut may lie before it.
     package let ends: [String: Slot]
-    /// The last slot of each shard's log that its table has got. Shards that are not needed have none.
+    /// The last log slot applied to each shard's table. Shards that are not needed are left out.
     package let cut: [String: UInt64]
-    /// The entries that each table has got behind that.
+    /// The restore's own entries, applied to each table after the cut.
     package let added: [String: [SlottedEntry]]
     package let keys: KeyHolders
     /// See `RestoreCut.absent`.
     package let absent: [String]
-    /// False if a table had a transaction already whose part another shard's log lacks.
+    /// False if a table already contained a transaction whose part is missing from another shard's log.
     package let isWhole: Bool
     /// Empty unless the point is a command.
     package let doubts: [BoundaryDoubt]
@@ -24,8 +25,8 @@ package struct Rewind {
     /// The shards whose cut lies before the end that the point allows.
     var heldBackShards: [String] { ends.filter { Slot(cut[$0.key] ?? 0) < $0.value }.map(\.key) }
 
-    /// `cluster` has all these shards, and says how they were split and merged. With `logsMayLag`, their ends may be days apart.
-    /// With `allowsGaps`, some keys may be in no table.
+    /// `cluster` lists all these shards, with their splits and merges. With `logsMayLag`, the logs may end days apart. With `allowsGaps`,
+    /// some keys may be in no table.
     package init(
         _ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false, allowsGaps: Bool = false
     ) throws {

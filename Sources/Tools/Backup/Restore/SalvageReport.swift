@@ -3,15 +3,15 @@ import DecreeSQLite
 import DecreeSharding
 import DecreeStorage
 
-/// What a salvage has lost of each shard, and how it tells the operator.
+/// What a salvage lost in each shard, and the report for the operator.
 struct SalvageReport {
-    /// By the name of the shard.
+    /// Keyed by shard name.
     var losses: [String: TableLosses] = [:]
 
     /// The shards that may lack something.
     var incomplete: [String] { losses.filter { !$0.value.isEmpty }.keys.sorted() }
 
-    /// `tables` are the paths of the finished tables, by their shards' names.
+    /// The report's lines. `tables` are the paths of the finished tables, by shard name.
     func lines(for tables: [String: String]) throws(StorageError) -> [String] {
         var all: [String] = []
         for (name, own) in losses.sorted(by: { $0.key < $1.key }) {

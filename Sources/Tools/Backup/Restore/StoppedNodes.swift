@@ -7,24 +7,24 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// The directories of stopped nodes of one cluster, as a restore reads them. No node starts there while this value lives.
+/// The directories of one cluster's stopped nodes, as a restore reads them. No node can start in them while this value is alive.
 struct StoppedNodes {
-    /// As the nodes knew it.
+    /// The cluster as the nodes knew it.
     let cluster: ClusterDescription
-    /// The given cluster file may have another one.
+    /// The cluster's name, which may differ from the name in the given cluster file.
     let name: String
-    /// Whether damaged replicas are read as far as they go, and lost shards count as empty.
+    /// Whether to read as much as possible from damaged replicas, and to treat lost shards as empty.
     let salvages: Bool
     private let replicas: [StoppedShard]
     private let locks: [NodeDirectoryLock]
     /// Directories that lack a copy of the map, although others have one.
     private let withoutMap: [String]
-    /// Replicas that are of no group, although their shard has begun.
+    /// Replicas that never joined a group, although their shard has started.
     private let leftOut: [StoredReplica]
-    /// Directories without a shard in common show only by their replicas of the map that they are of two clusters.
+    /// Whether the map's replicas have two histories. For directories with no shard in common, that is the only sign of two clusters.
     private let hasTwoMaps: Bool
 
-    /// `given` is the restore's cluster file. It counts where the nodes had no map that `decree apply` has written.
+    /// `given` is the restore's cluster file. It is used if the nodes have no map written by `decree apply`.
     init(_ paths: [String], given: ClusterDescription, salvages: Bool) throws {
         self.salvages = salvages
         locks = try paths.map { try NodeDirectoryLock(reading: $0) }
@@ -59,7 +59,7 @@ struct StoppedNodes {
             let unusable = try damaged[shard.name, default: []] + Self.setAside(shard, in: paths, aheadOf: own)
             let owner = ReplicaOwner(cluster, cluster.nodes[0], shard)
             if let found = try StoppedShard(owner, members: own, damaged: unusable, salvages: salvages) { return found }
-            // A new shard may never have begun, and a merged one may be empty. `KeyHolders` finds out whether it had keys.
+            // A new shard may never have started, and a merged one may be empty. `KeyHolders` determines whether it had keys.
             guard shard.source == nil, shard.target == nil, !salvages else { return nil }
             if shard.isAdded, all.contains(where: { $0.owner.shardName == shard.name && $0.awaitsBootstrap }) { return nil }
             throw ExitFailure.configuration(
@@ -72,7 +72,7 @@ struct StoppedNodes {
         (self.cluster, name) = (cluster, all.first?.owner.cluster ?? cluster.name)
     }
 
-    /// The damaged replicas are listed by their shards' names.
+    /// Opens the replicas. The damaged ones are keyed by shard name.
     private static func read(_ directories: [String]) throws -> (intact: [StoredReplica], damaged: [String: [StoppedShard.Damaged]]) {
         var intact: [StoredReplica] = []
         var damaged: [String: [StoppedShard.Damaged]] = [:]
@@ -96,7 +96,7 @@ struct StoppedNodes {
             .map { ($0, StorageError(.damaged, "\($0) has been set aside")) }
     }
 
-    /// A replica that can't be read may have writes that the others lack.
+    /// Throws if a folder can't be read, since its replica may have writes that the others lack.
     private static func requireReadable(_ directory: String) throws {
         let files = FileManager.default
         guard let names = try? files.contentsOfDirectory(atPath: directory) else {
@@ -111,7 +111,7 @@ struct StoppedNodes {
         }
     }
 
-    /// Each table is a copy at its `path`, and its log lies beside it.
+    /// Copies each shard's table to its `path`, and its log next to it.
     func shards(found: inout SalvageReport, report: (String) -> Void, path: (_ shard: String) -> String) throws -> [LoggedShard] {
         for directory in withoutMap {
             report("\(directory) has no copy of the map: if all the others have missed a merge, leave them out, or its writes are lost")
@@ -133,12 +133,12 @@ struct StoppedNodes {
     /// The shards that come from damaged replicas.
     var salvaged: [String] { replicas.filter(\.isSalvaged).map(\.name) }
 
-    /// The shards whose absent replicas may have acknowledged writes by themselves. `ends` are the last slots that the restore wants.
+    /// The shards whose absent replicas could have acknowledged writes on their own. `ends` are the last slots that the restore needs.
     func withoutMajority(upTo ends: [String: Slot]) throws -> [String] {
         try replicas.filter { try ends[$0.name].map($0.lacksMajority) ?? false }.map(\.name)
     }
 
-    /// `path` itself if its node is stopped. Otherwise it makes a copy at `folder`, which is like the directory after a crash.
+    /// Returns `path` if its node is stopped. Otherwise returns a copy at `folder`, which looks like the directory after a crash.
     static func stopped(_ path: String, copyingTo folder: String) throws -> String {
         do throws(StorageError) {
             try NodeDirectoryLock(reading: path).release()
@@ -156,7 +156,7 @@ struct StoppedNodes {
         return folder
     }
 
-    /// The newest map of `paths`, with `tls` and the users of a node's `own` file. The rest of that file may be much older.
+    /// The newest map in `paths` as a cluster file, with `tls` and the users from a node's `own` file. The rest of `own` may be much older.
     static func presentFile(_ own: ParsedFile, among paths: [String]) throws -> ParsedFile {
         guard let map = try newestMap(of: paths), map.epoch > ClusterMap.firstEpoch else { return own }
         return map.rows == own.rows ? own : try ParsedFile(text: map.rows.text(withAccessOf: own.text), name: "the map")

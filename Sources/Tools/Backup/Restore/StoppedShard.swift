@@ -3,14 +3,14 @@ import DecreePaxos
 import DecreeSQLite
 import DecreeStorage
 
-/// The replicas of one shard in the directories of stopped nodes, and which of them a restore takes.
+/// One shard's replicas in the directories of stopped nodes, and which of them a restore uses.
 struct StoppedShard {
     typealias Damaged = (directory: String, error: StorageError)
 
     private enum Source {
-        /// The full replica that has learnt the most, and the rest of its group.
+        /// The full replica with the highest chosen index, and the rest of its group.
         case intact(ReplicaRestoreSource, others: [StoredReplica])
-        /// The damaged replicas that reach further than any sound one, and the best sound one.
+        /// The damaged replicas that reach further than any intact one, plus the best intact one.
         case salvage([ReplicaSalvage])
     }
 
@@ -19,7 +19,7 @@ struct StoppedShard {
     private let damaged: [Damaged]
     private let salvages: Bool
 
-    /// Nil if no replica has keys. Without `salvages`, damage is refused unless the sound replicas have every acknowledged write.
+    /// Nil if no replica has keys. Without `salvages`, damage is an error unless the intact replicas have every acknowledged write.
     init?(_ owner: ReplicaOwner, members: [StoredReplica], damaged: [Damaged], salvages: Bool) throws {
         if let other = members.first(where: { $0.bootstrapMembersIfJoined != members[0].bootstrapMembersIfJoined }) {
             throw ExitFailure.configuration(
@@ -30,7 +30,7 @@ struct StoppedShard {
         var best: ReplicaRestoreSource?
         for replica in members.filter(\.holdsShardData).sorted(by: { $0.chosenUpTo > $1.chosenUpTo }) where best == nil {
             do throws(StorageError) { best = try ReplicaRestoreSource(of: replica) } catch {
-                // A bad page may look like any error. The salvage itself refuses a newer release, and a file that it may not open.
+                // A bad page can cause any kind of error. The salvage itself refuses a newer release, and a file that it may not open.
                 guard error.isOfContents || salvages && error.kind != .busy else { throw error }
                 damaged.append((replica.directory, error))
             }
@@ -61,13 +61,13 @@ struct StoppedShard {
 
     var isSalvaged: Bool { if case .salvage = source { true } else { false } }
 
-    /// A witness may know of slots that no directory has.
+    /// The highest chosen index among the replicas. A witness may know of slots that no directory has.
     var chosenUpTo: Slot? {
         guard case .intact(let best, let others) = source else { return nil }
         return others.map(\.chosenUpTo).reduce(best.replica.chosenUpTo, max)
     }
 
-    /// Whether absent replicas may have acknowledged writes up to `end` by themselves.
+    /// Whether the absent replicas could have acknowledged writes up to `end` on their own.
     func lacksMajority(upTo end: Slot) throws(StorageError) -> Bool {
         guard case .intact(let best, let others) = source, end >= best.replica.chosenUpTo else { return false }
         return try !best.replica.intersectsEveryQuorum(with: others)
@@ -92,9 +92,10 @@ struct StoppedShard {
         return try LoggedShard(name: name, table: table, log: log)
     }
 
-    /// A replica with a damaged table still lends its log, which has to reach back to `best`.
+    /// Whether the intact replicas have every acknowledged write. A replica with a damaged table still contributes its log, which must
+    /// reach back to `best`.
     private static func isComplete(_ best: StoredReplica, _ others: [StoredReplica], damaged: [Damaged]) throws(StorageError) -> Bool {
-        // A damaged replica is ahead of all logs if one of the sound directories is an older copy.
+        // A damaged replica may be ahead of all logs, if one of the intact directories is an older copy.
         var end: Slot = best.chosenUpTo
         for replica in [best] + others { _ = try replica.log.scanEntriesAndDamage(after: end) { end = $0.last?.slot ?? end } }
         guard !damaged.contains(where: { (try? ReplicaSalvage(replicaDirectory: $0.directory))?.lastRecoverableSlot ?? .none > end }) else {

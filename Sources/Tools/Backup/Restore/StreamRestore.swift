@@ -2,7 +2,7 @@ package import DecreeClusterFile
 import DecreeStorage
 import Foundation
 
-/// `decree restore --from - --data DIR`. It unpacks the stream in the node's directory, which may be the only place with room.
+/// `decree restore --from - --data DIR`. It unpacks the stream in the node's directory, which may be the only place with enough free space.
 package enum StreamRestore {
     /// `prepare` gets the path of the unpacked backup. If that or the stream fails, the directory is left as it was.
     package static func run(into directory: String, salvages: Bool, prepare: (String) throws -> NodeRestore) throws(ExitFailure) {

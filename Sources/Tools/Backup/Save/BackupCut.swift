@@ -1,10 +1,10 @@
 package import DecreeShardState
 
-/// A shard's record that a transaction across shards has committed.
+/// A shard's record that a cross-shard transaction committed.
 package struct LoggedCommit: Hashable, Sendable {
     package let id: TransactionID
     package let shard: String
-    /// The slot of the `commit` entry, or that of the snapshot which remembers it.
+    /// The slot of the `commit` entry, or of the snapshot that remembers the commit.
     package let slot: UInt64
     package let prepares: [PreparedSlot]
 
@@ -22,21 +22,21 @@ package struct MoveStep: Hashable, Sendable {
     let needs: PreparedSlot
 }
 
-/// The last slot of each shard that a backup includes: the latest slots at which no shard has a commit whose prepare another lacks
-/// (docs/internals/backups.md).
+/// The last slot of each shard that a backup includes. These are the latest slots at which no shard has a commit whose prepare is missing
+/// from another shard (docs/internals/backups.md).
 package struct BackupCut: Hashable, Sendable {
-    /// Passes every commit of the snapshots and the logs to its argument. They may be too many for memory, so each pass reads them again.
+    /// Calls its argument with every commit in the snapshots and the logs. They may not fit in memory, so each pass reads them again.
     package typealias Commits = ((LoggedCommit) -> Void) throws -> Void
 
     package private(set) var slots: [String: UInt64]
-    /// False if a snapshot has a commit whose prepare the cut lacks. The end of a log was too early then.
+    /// False if a snapshot has a commit whose prepare is beyond the cut, which means that some log ends too early.
     package private(set) var isWhole: Bool = true
 
     /// Each range goes from a shard's snapshot to the end of its log.
     package init(within ranges: [String: ClosedRange<UInt64>], moves: [MoveStep] = [], _ forEachCommit: Commits) rethrows {
         slots = ranges.mapValues(\.upperBound)
         var former: [String: UInt64] = [:]
-        // A step back may leave out the prepare of a commit that this pass has accepted already.
+        // Repeat until stable: moving the cut back may drop the prepare of a commit that this pass already accepted.
         while slots != former {
             former = slots
             try forEachCommit { commit in
@@ -53,7 +53,7 @@ package struct BackupCut: Hashable, Sendable {
         }
     }
 
-    /// The lowest slots at which the shards of `anchors` keep all entries up to theirs, and each transaction that they have prepared by then.
+    /// The lowest cut that keeps all entries up to `anchors`, and every transaction that those shards had prepared by then.
     static func slotsNeeded(by anchors: [String: UInt64], moves: [MoveStep], _ forEachCommit: Commits) rethrows -> [String: UInt64] {
         var slots: [String: UInt64] = anchors
         var former: [String: UInt64] = [:]
@@ -70,7 +70,7 @@ package struct BackupCut: Hashable, Sendable {
         return slots
     }
 
-    /// The prepared parts that the backup commits. `parts` are those of each shard's table at this cut.
+    /// The prepared transactions that the backup commits. `parts` are the open transactions in each shard's table at this cut.
     package func commits(
         among parts: [String: [OpenTransaction]], _ forEachCommit: Commits
     ) rethrows -> [TransactionID: [PreparedSlot]] {
@@ -88,13 +88,14 @@ package struct BackupCut: Hashable, Sendable {
             }
             if slots.count == votes.participants.count { commits[id] = slots }
         }
-        // Another participant may have committed and forgotten. The only record may then be in a snapshot, or behind the cut.
+        // Another participant may have committed and forgotten the transaction. The only record may then be in a snapshot, or past the cut.
         try forEachCommit { commit in
             if prepared[commit.id] != nil, includes(commit.prepares) { commits[commit.id] = commit.prepares }
         }
         return commits
     }
 
-    /// A shard that the backup does not have holds nothing back. A backup during which one is added is refused for its keys.
+    /// Whether all of `prepares` are within the cut. A shard that the backup lacks imposes no limit: if a shard is added during a backup,
+    /// the check of the key ranges refuses the backup.
     private func includes(_ prepares: [PreparedSlot]) -> Bool { prepares.allSatisfy { $0.slot <= slots[$0.shard] ?? .max } }
 }

@@ -7,7 +7,7 @@ import DecreeShardState
 import DecreeSharding
 import Foundation
 
-/// `decree export`: makes one RDB file of a backup's shards.
+/// `decree export`: writes a backup's shards into one RDB file.
 package struct BackupExport {
     private let filter: KeyFilter
     private let dialect: RDBDialect
@@ -34,7 +34,7 @@ package struct BackupExport {
         }
         if out == StandardStream.path {
             let stream = try StandardStream.takeOutput()
-            // Any key may be refused, and a stream can't be taken back.
+            // Write a file first: any key may be refused, and output to a stream can't be undone.
             try ScratchDirectory.with { directory in
                 try export(to: "\(directory)/dump.rdb")
                 try stream.write(fileAt: "\(directory)/dump.rdb")

@@ -6,7 +6,7 @@ import DecreeStatus
 import DecreeStorage
 import Foundation
 
-/// `backup.json`, the description of a backup. Beside it, the backup has one plain SQLite file for each shard. Fields are only ever added.
+/// `backup.json`, which describes a backup. Next to it is one plain SQLite file for each shard. Fields are only ever added.
 package struct BackupManifest: Codable, Hashable, Sendable {
     package struct Shard: Codable, Hashable, Sendable {
         package var name: String
@@ -14,9 +14,9 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         package var keys: String
         /// The file's name, in the same directory.
         package var file: String
-        /// The slot of the file's table. A restored group goes on behind it.
+        /// The last slot in the file's table. A restored group continues after it.
         package var slot: UInt64
-        /// The file has the shard's log up to here. The slots behind it hold the backup's own decisions. Nil before release 0.3.0.
+        /// The last slot that comes from the shard's log. Later slots hold the backup's own decisions. Nil before release 0.3.0.
         package var cut: UInt64?
         package var bytes: UInt64
         /// `Checksum` of the file, 16 hexadecimal digits.
@@ -24,7 +24,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         /// Nil before release 0.6.0.
         var seal: TableFingerprint?
 
-        /// Whether the file at `path` is known to have the bytes that were checked for the backup. It reads the whole file.
+        /// Whether the file at `path` is known to be identical to the one that the backup checked. Reads the whole file.
         package func isUnchanged(_ path: String) throws(ExitFailure) -> Bool {
             // Releases that wrote no seal did not check the rows.
             guard seal != nil else { return false }
@@ -67,7 +67,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
                 + (seal == nil ? ". If it has only got an index or a view, decree restore --salvage reads it" : ""))
     }
 
-    /// The size and the hash of a shard's file. It reads the whole file, a piece at a time.
+    /// The size and the hash of a shard's file. Reads the whole file, in chunks.
     static func measure(_ path: String) throws(ExitFailure) -> (byteCount: UInt64, hash: UInt64) {
         guard access(path, R_OK) == 0 else { throw OutputFile.failure("open", path) }
         return try failing { try BackupTable(path: path, environment: .onRealFileSystem()).measure() }
@@ -82,7 +82,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
             seal: try failing { try BackupTable(path: "\(directory)/\(name).sqlite", environment: .onRealFileSystem()).readFingerprint() })
     }
 
-    /// It comes last: without it, a directory is no backup.
+    /// Writes the users and the manifest. Call this last: a directory is not a backup until it has a manifest.
     package func write(in directory: String, users: SavedUsers?) throws(ExitFailure) {
         var manifest: BackupManifest = self
         manifest.usersVersion = users?.version

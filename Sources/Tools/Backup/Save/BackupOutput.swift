@@ -28,7 +28,7 @@ enum BackupOutput {
         let lock: Int32 = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard lock >= 0 else { throw errno == ENOTDIR ? taken(directory) : OutputFile.failure("open", directory) }
         defer { close(lock) }
-        // Some network file systems lock no directory.
+        // Some network file systems can't lock a directory.
         guard flock(lock, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
             throw ExitFailure.unavailable("another backup is being written into \(directory): name another place")
         }
@@ -44,7 +44,7 @@ enum BackupOutput {
         }
     }
 
-    /// The files grow in a scratch directory, so that a killed run does not block the next one.
+    /// Builds the files in a scratch directory, so that a killed run does not block the next one.
     private static func stage(in directory: String, _ fill: (String) throws -> Void) throws {
         let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
         try ScratchDirectory.with(in: directory) { scratch in

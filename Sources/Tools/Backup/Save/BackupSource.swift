@@ -2,25 +2,25 @@ package import DecreeClient
 package import DecreeRESP
 package import DecreeStatus
 
-/// The cluster of which a backup is taken: real nodes, or simulated ones. A node is named by its client address.
+/// The cluster that a backup is taken from: real nodes, or simulated ones. A node is identified by its client address.
 package protocol BackupSource {
-    /// Of a clock that never goes back.
+    /// The time of a monotonic clock.
     var milliseconds: Int64 { get }
-    /// Since 1970.
+    /// The wall clock's time, since 1970.
     var wallMilliseconds: UInt64 { get }
-    /// Grows with each new connection of `ask`. A node may have got other files in between.
+    /// How many connections `ask` has opened. Between two connections, a node may have restarted from different files.
     var connectionCount: Int { get }
 
     func status() throws -> ClusterStatus
-    /// Passes each answer to `take`, and returns the first failure, which ends the pipeline. Each answer has `seconds` to come. While one
-    /// takes long, it calls `meanwhile` about once a second. Both closures may ask too.
+    /// Sends the requests, and passes each reply to `take`. Returns the first failure, which ends the pipeline. `seconds` is the timeout
+    /// for each reply. During a long wait, `meanwhile` is called about once a second. Both closures may call `ask` too.
     func ask(_ node: String, _ requests: RequestPipeline, seconds: Int, meanwhile: () throws -> Void, take: (Reply) throws -> Void) throws
         -> QueryError?
-    /// Begins long work of the backup itself.
+    /// Starts long-running local work of the backup.
     func start(_ work: @escaping @Sendable () throws -> Void) -> BackupWork
     /// Waits a moment before another attempt.
     func pause() throws
-    /// A line for the operator.
+    /// Shows a message to the operator.
     func report(_ line: String)
 }
 

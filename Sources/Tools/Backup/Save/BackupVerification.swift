@@ -8,12 +8,12 @@ import Foundation
 /// `decree verify` of a backup in any form. It reads all files that a restore reads, and prints a line for each finding.
 package struct BackupVerification {
     private let root: String
-    /// Stands for `root` in the output: the files of a stream have temporary paths.
+    /// Replaces `root` in the output, since a stream's files have temporary paths.
     private let shownRoot: String
     private let environment: StorageEnvironment = .onRealFileSystem()
     private var problemCount: Int = 0
 
-    /// Returns whether the backup is sound. `kind` is what `root` is.
+    /// Returns whether the backup is intact. `kind` is the classification of `root`.
     package static func run(_ kind: DataPath, at root: String, shownAs name: String) throws(ExitFailure) -> Bool {
         var verification = BackupVerification(root, shownAs: name)
         let subject = try failing { try verification.check(kind) }
@@ -32,7 +32,7 @@ package struct BackupVerification {
         return FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) && !isDirectory.boolValue
     }
 
-    /// Returns what the backup is.
+    /// Checks the backup, and returns a description of it for the summary line.
     private mutating func check(_ kind: DataPath) throws -> String {
         if let part = kind.warning { fail("INCOMPLETE", part) }
         switch kind {
@@ -81,7 +81,7 @@ package struct BackupVerification {
         return "a followed backup that reaches \(until.map(TimeText.of) ?? "no instant")"
     }
 
-    /// Returns the last instant that it reaches.
+    /// Checks one generation, and returns the last instant that it reaches.
     private mutating func checkGeneration(_ listed: FollowManifest, in directory: String) throws -> UInt64? {
         for path in try RoundFiles(in: directory, environment.fileSystem).damagedPaths() {
             fail("DAMAGED", "\(path) has a damaged line")

@@ -1,7 +1,7 @@
 import Foundation
 import Synchronization
 
-/// Long work of a backup on its own files, such as the check of a table. The backup goes on asking the nodes meanwhile.
+/// Long-running work on a backup's own files, such as checking a table. The backup keeps querying the nodes meanwhile.
 package final class BackupWork: Sendable {
     private let running = DispatchGroup()
     private let result = Mutex<Result<Void, any Error>>(.success(()))
@@ -15,7 +15,7 @@ package final class BackupWork: Sendable {
         }
     }
 
-    /// Throws the work's error. Until the work ends, it calls `meanwhile` a few times a second.
+    /// Waits for the work, and throws its error. Calls `meanwhile` a few times a second while waiting.
     func wait(meanwhile: () throws -> Void) throws {
         while running.wait(timeout: .now() + .milliseconds(250)) == .timedOut { try meanwhile() }
         try result.withLock { $0 }.get()

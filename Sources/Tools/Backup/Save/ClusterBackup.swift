@@ -9,7 +9,7 @@ import DecreeStorage
 import Foundation
 import Glibc
 
-/// `decree backup`: makes a plain SQLite file of each shard, and saves the cluster file. The nodes keep serving.
+/// `decree backup`: writes each shard to a plain SQLite file, and saves the cluster file. The nodes keep serving.
 package struct ClusterBackup {
     private typealias Copies = (shards: [ShardCopies.Copy], users: SavedUsers?)
 
@@ -44,7 +44,7 @@ package struct ClusterBackup {
         finish(status, began: began)
     }
 
-    /// Waits for an election. It throws before anything is written, so that the same command can be run again.
+    /// The cluster's status, after waiting for elections. Throws before anything is written, so that the same command can be run again.
     private func statusWithLeaders() throws -> ClusterStatus {
         let deadline = Deadline(Self.electionSeconds)
         while true {
@@ -59,7 +59,8 @@ package struct ClusterBackup {
         }
     }
 
-    /// A backup that needs leaders has asked them for the logs that it fetches. Otherwise it takes what the nodes that answer have.
+    /// The shards that may lack writes. With `needsLeaders`, any log that was fetched came from a leader. Without it, the backup uses
+    /// whichever nodes answer.
     private func incomplete(_ status: ClusterStatus) -> [String] {
         status.shardNames.filter { status.leader(of: $0) == nil && !(needsLeaders && status.backupNeedsLog(of: $0)) }
     }
@@ -95,7 +96,7 @@ package struct ClusterBackup {
         ).write(in: directory, users: users)
     }
 
-    /// The files get their names once all of them are finished.
+    /// Copies the shards. The files get their final names only once all of them are complete.
     private func copy(_ status: ClusterStatus, in directory: String, to path: @escaping (String) -> String) throws -> Copies {
         let shards = ShardCopies(source, status, endpoint: access.endpoint, environment: environment) { path($0) + ".part" }
         let copies: [ShardCopies.Copy] = try shards.take(needsLeaders: needsLeaders)

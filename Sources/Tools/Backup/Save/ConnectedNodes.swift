@@ -7,41 +7,42 @@ import Foundation
 
 /// A running cluster as the source of a backup. It keeps its connections open.
 final class ConnectedNodes: BackupSource {
-    /// A page of a log has at least one entry, however long that is.
+    /// Large, because a page of a log has at least one entry, however long that is.
     private static let replyBytesMax: Int = 1 << 30
 
-    /// A node that hangs would cost a timeout for each shard.
+    /// How long a node is skipped after a timeout. A hung node would otherwise cost one timeout for each shard.
     private static let silenceMilliseconds: Int64 = 10_000
 
-    /// The address that the operator has named.
+    /// The address that the operator gave.
     private let endpoint: String
-    /// Its endpoint is the node that has given the last status.
+    /// Its endpoint is the node that returned the last status.
     private var access: NodeAccess
-    /// The nodes that have let a request time out, and when.
+    /// When a request to each node last timed out.
     private var silentAt: [String: Int64] = [:]
-    /// Connections on which no answer is due.
+    /// Connections with no replies outstanding.
     private var idle: [String: [NodeClient]] = [:]
     private(set) var connectionCount: Int = 0
 
-    /// The nodes of the last status, for when the endpoint fails.
+    /// The nodes in the last status, as fallbacks if the endpoint fails.
     private var others: [String] = []
-    /// The addresses at which the cluster has been found, and as what. A restored cluster is followed only from these and the endpoint.
+    /// The addresses at which the cluster was seen, with its identity there. A restored cluster is followed only from these and the
+    /// endpoint.
     private var confirmed: [String: ClusterIdentity] = [:]
-    /// The cluster of the last status. Each new connection has to lead there.
+    /// The cluster's identity in the last status. Each new connection must lead to this cluster.
     private var identity: ClusterIdentity?
 
-    /// The name of the node that a status has had at each address.
+    /// The node name that a status last showed for each address.
     private var names: [String: String] = [:]
 
     /// How far the nodes' clocks are ahead of this machine's.
     private var clockOffset: Int64 = 0
 
-    /// Whether the last status has failed because a node refuses the certificate or the login, and no other node has given it.
+    /// Whether the last status failed because a node refused the certificate or the login, and no other node returned one.
     private(set) var isRefused: Bool = false
 
     init(_ access: NodeAccess) { (self.access, endpoint) = (access, access.endpoint) }
 
-    /// Takes other credentials.
+    /// Switches to new credentials.
     func use(_ next: NodeAccess) {
         access = next.at(access.endpoint)
         idle = [:]
@@ -49,12 +50,13 @@ final class ConnectedNodes: BackupSource {
 
     var milliseconds: Int64 { Int64(DispatchTime.now().uptimeNanoseconds / 1_000_000) }
 
-    /// By the clocks of the nodes, which stamp the entries.
+    /// The time by the nodes' clocks, which stamp the entries.
     var wallMilliseconds: UInt64 { UInt64(clamping: Self.ownClock + clockOffset) }
 
     private static var ownClock: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
 
-    /// A single wrong clock is outvoted. A node's clock counts as equal to this one if it has shown any time between `asked` and now.
+    /// Sets `clockOffset` to the median, so that a single wrong clock is outvoted. A node's offset is 0 if the time that it reported lies
+    /// between `asked` and now.
     private func takeClocks(of status: ClusterStatus, asked: Int64) {
         let now: Int64 = Self.ownClock
         let offsets: [Int64] = status.nodes.compactMap { $0.status?.clockMilliseconds }.map { Int64(clamping: $0) }.map {
@@ -74,7 +76,7 @@ final class ConnectedNodes: BackupSource {
             for node in [endpoint] + others.filter({ $0 != endpoint }) where found == nil && node != access.endpoint {
                 found = (try? gather(from: node)).map { (node, $0) }
             }
-            // The last status may have been that of a second cluster, which has ended since.
+            // The last status may have come from a second cluster, which has since stopped.
             for node in confirmed.keys.sorted() where found == nil && node != endpoint && !others.contains(node) {
                 if let former = try? gather(from: node), confirmed[node]?.fits(ClusterIdentity(former)) == true { found = (node, former) }
             }
@@ -103,7 +105,7 @@ final class ConnectedNodes: BackupSource {
         return status
     }
 
-    /// Tells the cluster until when a backup has all writes. That is only for its status, so a failure does not count.
+    /// Tells the cluster up to what time a backup has all writes. Only the status uses this, so failures are ignored.
     func noteBackup(until time: UInt64, in status: ClusterStatus) {
         for node in status.nodesThatDateBackups.prefix(2) {
             let words = ["SNAPSHOT", "SAVED", String(max(wallMilliseconds, time) - time)]
@@ -132,26 +134,26 @@ final class ConnectedNodes: BackupSource {
                     try take($0)
                     (hasAnswered, waitingSince) = (true, milliseconds)
                 }
-                // After a refusal, answers may still be due. The next request would take one of them for its own.
+                // After a refusal, replies may still be outstanding. The next request would mistake one of them for its own.
                 if requests.inFlightCount == 0 { idle[node, default: []].append(client) }
                 return refusal
             } catch let error as QueryError {
                 if !error.isAnswer, milliseconds > waitingSince + 1_000 { silentAt[node] = milliseconds }
-                // The node may have closed a connection that has worked, and all requests of a backup can be repeated.
+                // Retry: the node may have closed a working connection, and all of a backup's requests can be repeated.
                 guard hasAnswered, error.kind != .silence else { return error }
                 requests.rewind()
             }
         }
     }
 
-    /// Returns the node's first refusal. Throws if the connection is of no more use.
+    /// Returns the node's first refusal. Throws if the connection is no longer usable.
     private func exchange(
         _ requests: inout RequestPipeline, with client: NodeClient, seconds: Int, meanwhile: () throws -> Void, take: (Reply) throws -> Void
     ) throws -> QueryError? {
         while !requests.isAnswered {
             for words in requests.takeRequestsToSend() { try client.request(words, timeoutSeconds: min(seconds, 30)) }
             let result: Result<Reply, QueryError> = try answer(of: client, seconds: seconds, meanwhile: meanwhile)
-            // A connection from before the cluster got its password has not logged in.
+            // A connection opened before the cluster got its password is not logged in.
             if case .failure(let error) = result, !error.isAnswer || error.code == .noauth { throw error }
             requests.recordAnswer()
             switch result {

@@ -8,7 +8,8 @@ import DecreeStatus
 import DecreeStorage
 import Foundation
 
-/// `decree backup --follow`: keeps generations of a backup, so that a restore reaches every instant of the retention. It may be killed at any time.
+/// `decree backup --follow`: keeps generations of a backup, so that a restore can reach every instant of the retention period. It may be
+/// killed at any time.
 package final class ContinuousBackup {
     private var access: NodeAccess
     /// Reads the certificate and the password from their files again.
@@ -18,29 +19,30 @@ package final class ContinuousBackup {
     private let source: ConnectedNodes
     private var current: LogFollower?
     private var progress: LogFollower.Progress = .current
-    /// Why the last attempt has failed, so that the same line does not come each second.
+    /// Why the last attempt failed. Kept so that the same message is not printed every second.
     private var blocker: String?
-    /// When the cluster is told next how far the backup reaches. Wall clocks may go back, so these two are monotonic.
+    /// When to next tell the cluster how far the backup reaches. This and `retriesAt` use the monotonic clock, since wall clocks may go
+    /// back.
     private var notesAt: Int64 = 0
-    /// No other generation begins before this, unless the current one ends.
+    /// No new generation starts before this time, unless the current one ends.
     private var retriesAt: Int64 = 0
-    /// Generations that stand in for no older one.
+    /// Damaged generations, which don't count as replacements for older ones.
     private var damaged: Set<String> = []
-    /// Generations of which a line has said that they stay.
+    /// Generations already reported as kept beyond `--keep`.
     private var announced: Set<String> = []
     private var isFutureReported: Bool = false
-    /// Since when the cluster has refused the certificate or the login.
+    /// When the cluster began to refuse the certificate or the login.
     private var refusedSince: Int64?
 
     private static let notingMilliseconds: Int64 = 10_000
     private static let retryMilliseconds: Int64 = 600_000
-    /// The operator may change a password first in the cluster, and then in its file.
+    /// How long refusals are tolerated. The operator may change a password in the cluster first, and only then in its file.
     private static let refusalMillisecondsMax: Int64 = 60_000
-    /// A reader that hangs must not fill the disk.
+    /// How long a reader's hold may delay a deletion. A hung reader must not fill the disk.
     private static let heldMillisecondsMax: UInt64 = 3_600_000
-    /// A shorter log is quick to replay, so it is not worth a generation of its own.
+    /// A shorter log replays quickly, so it is not worth a new generation.
     private static let generationLogBytesMin: UInt64 = 64 << 20
-    /// A generation whose first round is not complete after so many is begun again.
+    /// A generation is started over if none of its first this many rounds completes.
     private static let firstRoundsMax: Int = 30
 
     package init(out: String, keptSeconds: Int, access readAccess: @escaping () throws -> NodeAccess) throws {
@@ -51,7 +53,7 @@ package final class ContinuousBackup {
         source = ConnectedNodes(access)
     }
 
-    /// Returns only with an error that waiting can't mend.
+    /// Runs until an error occurs that waiting can't fix.
     package func run() throws {
         let status: ClusterStatus = try source.status()
         if let old = status.nodes.first(where: { $0.status.map { $0.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue } ?? false }) {
@@ -69,7 +71,7 @@ package final class ContinuousBackup {
             printNow("using \(status.title(access))")
             DataPermissions.restrict(names.filter(FollowManifest.isGeneration), in: out).map(printWarning)
             try resume(status)
-            // They may be what has filled the disk.
+            // Delete them first, since they may be what filled the disk.
             try deleteOldGenerations()
             while true {
                 let next: Int64 = source.milliseconds + 1_000 + 10 * Int64(current?.manifest.shards.count ?? 0)
@@ -118,7 +120,8 @@ package final class ContinuousBackup {
         }
     }
 
-    /// A file that can't be read may be half written, and a pipe is empty the second time. The former access then stays.
+    /// Reloads the credentials. Keeps the previous ones if a file can't be read, since it may be half written, or if the password has
+    /// become empty, as a pipe is on a second read.
     private func renewAccess() {
         guard let next = try? readAccess(), next.password?.isEmpty == access.password?.isEmpty,
             next.password != access.password || next.certificate != access.certificate
@@ -135,15 +138,16 @@ package final class ContinuousBackup {
         throw .configuration("the backup ends, since the cluster has refused it for a minute: \(error)")
     }
 
-    /// A question about the past replays the log from a snapshot on, so that log must not outgrow the snapshot. A generation of release
-    /// 0.3.0 can't be copied safely while it grows.
+    /// Whether to start a new generation. Queries about the past replay the log from a snapshot, so the log must not outgrow the snapshot.
+    /// A generation of release 0.3.0 is replaced too, since it can't be copied safely while it grows.
     private func needsSuccessor(_ generation: LogFollower) -> Bool {
         let manifest: FollowManifest = generation.manifest
         return manifest.round == nil || source.wallMilliseconds >= manifest.since + keptMilliseconds
             || generation.logByteCount > max(Self.generationLogBytesMin, manifest.shards.reduce(0) { $0 + ($1.bytes ?? 0) })
     }
 
-    /// The follower can't tell whether the clocks were ahead then, or are behind now. In the second case a successor would claim wrong instants.
+    /// Only warns about a generation that starts in the future. The follower can't tell whether the clocks were ahead then, or are behind
+    /// now, and in the second case a new generation would claim the wrong instants.
     private func reportIfOfFuture(_ generation: LogFollower) {
         let isOfFuture: Bool = generation.manifest.since > source.wallMilliseconds + EntryWriteTimes.clockSkewMillisecondsMax
         guard isOfFuture, !exchange(&isFutureReported, with: true) else { return }
@@ -178,7 +182,7 @@ package final class ContinuousBackup {
         blocker = new
     }
 
-    /// A disk without room for two generations still has room for the log of one.
+    /// Starts a new generation, or else continues the current one: a disk too small for two generations may still fit the log of one.
     private func rollOver() throws {
         do { try beginGeneration() } catch let error where (error as? ExitFailure)?.isUnavailable != true {
             try deleteOldGenerations()
@@ -188,7 +192,7 @@ package final class ContinuousBackup {
         }
     }
 
-    /// The former generation goes on until the new one has begun, so that no instant lies between them.
+    /// The previous generation keeps running until the new one has started, so that there is no gap between them.
     private func beginGeneration() throws {
         try deleteOldGenerations()
         let status: ClusterStatus = try source.status()
@@ -249,8 +253,8 @@ package final class ContinuousBackup {
         return follower
     }
 
-    /// A generation has the newest state until one that continues it begins, and it stays for `--keep` from then on. Generations that were
-    /// never finished go too.
+    /// Deletes expired and unfinished generations. A generation holds the newest state until one that continues it starts, and expires
+    /// `--keep` after that.
     private func deleteOldGenerations() throws {
         let all: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: out, running: current)
         let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
@@ -262,7 +266,8 @@ package final class ContinuousBackup {
                 let later = all[(index + 1)...].lazy.filter {
                     !self.damaged.contains($0.directory) && $0.manifest.missingSnapshot(in: $0.directory, fileSystem) == nil
                 }
-                // During a pause the nodes may have come back with older files, and compacted the entries that would show it.
+                // Require an overlap: during a gap the nodes may have restarted from older files, and compacted the entries that would show
+                // it.
                 guard
                     let next = later.first(where: {
                         $0.manifest.continues(own) && ($0.manifest.since <= own.until || damaged.contains(path))
@@ -277,7 +282,7 @@ package final class ContinuousBackup {
                 guard due < source.wallMilliseconds else { continue }
                 if source.wallMilliseconds < due + Self.heldMillisecondsMax, GenerationHold.isHeld(path) { return }
             }
-            // A reader finds the generation whole or not at all.
+            // Rename first, so that a reader sees the whole generation or none of it.
             guard rename(path, doomed) == 0 else { continue }
             if unlink("\(doomed)/\(FollowManifest.name)") == 0 { printNow("\(path) is older than --keep, and is deleted") }
             try? FileManager.default.removeItem(atPath: doomed)

@@ -1,13 +1,13 @@
 package import DecreePaxos
 package import DecreeShardState
 
-/// The splits and merges that the files of one backup record. The files are copied at different times, so one may have happened between two of them.
+/// The splits and merges recorded in one backup's files. The files are copied at different times, so keys may have moved in between.
 package struct CopiedSplits {
     private let transfers: [ShardID: KeyTransfers]
 
     package init(_ transfers: [ShardID: KeyTransfers]) { self.transfers = transfers }
 
-    /// False if two files would serve the same keys, or none would, or if a receiver would refuse the next attempts of its source.
+    /// False if two files would serve the same keys, or none would, or if a receiver would refuse its source's next attempts.
     package var fitTogether: Bool {
         transfers.allSatisfy { id, own in
             guard own.all.allSatisfy({ fits(merge: $0, of: id) && fits(withRemovedShard: $0) }) else { return false }
@@ -15,12 +15,13 @@ package struct CopiedSplits {
             let given = outgoing.contains { $0.stage > .copying }
             guard let incoming = own.incoming, !incoming.isFirstRange else { return !given }
             guard incoming.stage >= .handedOver else { return !given && outgoing.contains { $0.attempt >= incoming.attempt } }
-            // Its source may have been removed, and so may any shard through which the keys have passed since.
+            // The source may have been removed, and so may any shard that the keys have passed through since.
             return given || transfers.values.count { $0.serves(incoming.keys.lower) } <= 1
         }
     }
 
-    /// A shard may come, pass keys on and be removed between two copies. True for a transfer with any other shard.
+    /// Checks a transfer with a shard that has no file, and returns true for any other. A shard may be added, pass keys on and be removed
+    /// between two copies.
     private func fits(withRemovedShard own: KeyTransfer) -> Bool {
         switch own.link {
         case .first: return true
@@ -30,7 +31,7 @@ package struct CopiedSplits {
         }
     }
 
-    /// True for any other transfer, and if the other shard has been removed.
+    /// Checks that both sides of a merge agree. True for any other transfer, and if the other shard was removed.
     private func fits(merge own: KeyTransfer, of id: ShardID) -> Bool {
         switch own.link {
         case .mergeInto(let target):

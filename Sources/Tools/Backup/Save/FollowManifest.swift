@@ -6,21 +6,21 @@ import DecreeStatus
 package import DecreeStorage
 import Foundation
 
-/// The description of one generation of a followed backup: a snapshot of each shard, and the log behind it. Fields are only ever added.
+/// Describes one generation of a continuous backup: a snapshot of each shard, and the log that follows it. Fields are only ever added.
 ///
-/// `follow.json` has it as of the first round, and `RoundFiles` as of each round.
+/// `follow.json` holds the manifest as of the first round, and `RoundFiles` as of each round.
 package struct FollowManifest: Codable, Hashable, Sendable {
     package struct Shard: Codable, Hashable, Sendable {
         package var name: String
-        /// That of its group (`StatusDocument.Shard.genesis`).
+        /// The genesis of the shard's group (`StatusDocument.Shard.genesis`).
         var genesis: String?
-        /// The slot of `NAME.sqlite`. A shard that has begun during this generation has 0, and no such file.
+        /// The last slot in `NAME.sqlite`. It is 0, and there is no such file, for a shard that started during this generation.
         package var slot: UInt64 = 0
         var bytes: UInt64?
         var hash: String?
         /// Nil before release 0.6.0.
         var seal: TableFingerprint?
-        /// The log counts up to here.
+        /// The last valid slot of the log.
         package var end: UInt64 = 0
     }
 
@@ -34,7 +34,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     package var since: UInt64 = 0
     package var until: UInt64 = 0
     package var shards: [Shard] = []
-    /// The removed shards of which nothing is missing.
+    /// The removed shards from which the backup lacks nothing.
     var removed: [String] = []
     /// The number of the round. Nil in a generation of release 0.3.0: its logs are SQLite files, and each round replaces `follow.json`.
     var round: UInt64?
@@ -42,7 +42,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     var clusterFile: String?
     /// The version of `users.json`. Nil if the users are unknown.
     var usersVersion: Int?
-    /// True if the cluster has gone on from older files, without the last writes of this generation.
+    /// True if the cluster continued from older files, and so lacks the last writes of this generation.
     var isAbandoned: Bool?
 
     var ends: [String: UInt64] { Dictionary(shards.map { ($0.name, $0.end) }) { $1 } }
@@ -52,12 +52,12 @@ package struct FollowManifest: Codable, Hashable, Sendable {
             && shards.allSatisfy { !$0.name.contains("/") && $0.slot <= $0.end && $0.end < Int64.max }
     }
 
-    /// The shard whose log has that entry.
+    /// The shard whose log contains the command.
     func shard(with command: CommandName) -> Shard? {
         shards.first { command.isOf($0.name, shardCount: shards.count) && Slot($0.slot) < command.slot && command.slot <= Slot($0.end) }
     }
 
-    /// False if the point lies outside this generation, whatever its files have.
+    /// False if the point lies outside this generation, whatever its files contain.
     func mayReach(_ point: RestorePoint) -> Bool {
         switch point {
         case .end: true
@@ -66,7 +66,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         }
     }
 
-    /// The paths of the generations in the directory of a follower, also of unfinished ones.
+    /// The paths of the generations in a follower's directory, including unfinished ones.
     static func generations(in directory: String) -> [String] {
         ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).filter(isGeneration).sorted().map { "\(directory)/\($0)" }
     }
@@ -86,7 +86,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         return BackupLog(path: prefix + ".log.sqlite", after: start, through: end, isDurable: true, environment: environment)
     }
 
-    /// Says which snapshot is gone, or has another size.
+    /// A message about the first snapshot that is missing or has the wrong size, or nil.
     func missingSnapshot(in directory: String, _ fileSystem: any StorageFileSystem) -> String? {
         for shard in shards where shard.slot > 0 {
             let path = Self.tablePath(of: shard.name, in: directory)
@@ -97,17 +97,17 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         return nil
     }
 
-    /// Whether this has a later state of the same groups. A cluster that was restored, or has begun again empty, has others.
+    /// Whether this is a later state of the same groups as `former`. A cluster that was restored, or restarted empty, has different groups.
     func continues(_ former: FollowManifest) -> Bool {
         let begun: [Shard] = former.shards.filter { $0.genesis != nil }
         let kept: [Shard] = begun.filter { !removed.contains($0.name) }
-        // A new cluster's file may name the same removed shards, so some group has to be in both.
+        // A new cluster's file may name the same removed shards, so at least one group must be in both.
         return former.isAbandoned != true && begun.contains { old in shards.contains { $0.genesis == old.genesis } }
             && kept.allSatisfy { old in shards.contains { $0.name == old.name && $0.genesis == old.genesis && $0.end >= old.end } }
     }
 
-    /// The finished generations in the directory of a follower, oldest first. It does not list the directory of `running`,
-    /// which would take that for a copy.
+    /// The finished generations in a follower's directory, oldest first. It avoids listing the directory of `running`, which would mistake
+    /// that for the start of a copy.
     package static func all(in directory: String, running: LogFollower? = nil) throws(ExitFailure) -> [(
         directory: String, manifest: FollowManifest
     )] {
@@ -123,7 +123,8 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         return inOrder(all)
     }
 
-    /// The same for a reader. An interrupted copy may have the rounds of a generation without `follow.json`, or only half of that file.
+    /// Like `all(in:running:)`, but for a reader. An interrupted copy may have a generation's rounds, but a missing or partial
+    /// `follow.json`.
     package static func all(inCopy directory: String) throws -> [(directory: String, manifest: FollowManifest)] {
         var all: [(directory: String, manifest: FollowManifest)] = []
         let named: [String] = generations(in: directory)
@@ -138,7 +139,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
                     all.append((path, manifest))
                 }
             } catch  where !FileLookup.mayExist(path) {
-                // The follower has deleted the generation meanwhile.
+                // The follower deleted the generation meanwhile.
             }
         }
         return inOrder(all)
@@ -148,7 +149,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     private static func places(in directory: String) throws(ExitFailure) -> [String] {
         try failing {
-            // A generation that can't be read may have the newest writes. Other such folders, like `lost+found`, are not the backup's.
+            // Keep an unreadable generation, which may have the newest writes. Other unreadable folders, like `lost+found`, are not ours.
             let names = try FileLookup.names(in: directory).filter {
                 isGeneration($0) || $0 != doomedName && access("\(directory)/\($0)", X_OK) == 0
             }
@@ -157,7 +158,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     }
 
     private static func inOrder(_ all: [(directory: String, manifest: FollowManifest)]) -> [(directory: String, manifest: FollowManifest)] {
-        // One that began while the clocks were ahead has too late a time. Slots give the order, unless the nodes have used them again.
+        // A generation that started while the clocks were ahead sorts too late by time. So order by slots, unless the nodes reused them.
         all.sorted { $0.manifest.since < $1.manifest.since }.reduce(into: []) { ordered, next in
             let first: Int = ordered.lastIndex { $0.manifest.isAbandoned == true }.map { $0 + 1 } ?? 0
             ordered.insert(next, at: ordered[first...].firstIndex { next.manifest.begins(before: $0.manifest) } ?? ordered.endIndex)
@@ -176,7 +177,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     private static func last(in directory: String) throws(ExitFailure) -> FollowManifest {
         let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
-        // An interrupted copy may have cut `follow.json` short.
+        // An interrupted copy may have truncated `follow.json`.
         let last: FollowManifest? = try failing { try RoundFiles(in: directory, fileSystem).last() }
         guard let manifest = last ?? first(in: directory, fileSystem) else {
             throw .configuration("\(directory)/\(name) is not a manifest that this decree can read: move that directory away")
@@ -184,7 +185,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         return manifest
     }
 
-    /// Whether the other one continues this one, from newer snapshots.
+    /// Whether `other` continues this generation, from newer snapshots.
     private func begins(before other: FollowManifest) -> Bool {
         let slots: [(own: UInt64, other: UInt64)] = shards.filter { $0.genesis != nil }.compactMap { own in
             other.shards.first { $0.name == own.name && $0.genesis == own.genesis }.map { (own.slot, $0.slot) }
@@ -192,7 +193,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         return other.continues(self) && slots.allSatisfy { $0.own <= $0.other } && slots.contains { $0.own < $0.other }
     }
 
-    /// Durable on return, and with it the names of the other files.
+    /// Writes `follow.json`. On return it is durable, and so are the names of the other files.
     package func write(in directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         let path: String = "\(directory)/\(Self.name)"
         try fileSystem.delete(path + ".part")

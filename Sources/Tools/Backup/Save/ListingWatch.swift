@@ -1,11 +1,12 @@
 import Glibc
 
-/// Notices when a process of this machine lists a directory, as every copy does first (docs/internals/backups.md, "Copies of its directory").
+/// Notices when a process on this machine lists a directory, which every copy does first
+/// (docs/internals/backups.md, "Copies of its directory").
 final class ListingWatch {
     private let descriptor: Int32
     private var listingCount: Int = 0
 
-    /// Nil if the system refuses, as at its limit of inotify instances.
+    /// Nil if inotify is unavailable, as when its limit on instances is reached.
     init?(_ directory: String) {
         descriptor = inotify_init1(O_NONBLOCK | O_CLOEXEC)
         guard descriptor >= 0, inotify_add_watch(descriptor, directory, UInt32(IN_ACCESS)) >= 0 else { return nil }
@@ -13,15 +14,15 @@ final class ListingWatch {
 
     deinit { if descriptor >= 0 { close(descriptor) } }
 
-    /// Has grown if the directory was listed since the last call.
+    /// A counter that increases whenever the directory was listed since the last call.
     func count() -> Int {
-        // An event is four words, and then a name whose length is the last of them.
+        // An event is four 32-bit words followed by a name. The fourth word is the name's length.
         var words: [UInt32] = Array(repeating: 0, count: 1024)
         while case let byteCount = read(descriptor, &words, 4 * words.count), byteCount > 0 {
             var index: Int = 0
             while index < byteCount / 4 {
                 let nameBytes = Int(words[index + 3])
-                // Reads of files have names. An overflow of the queue has none, and may hide a listing.
+                // Events for file reads have a name. A queue overflow has none, and counts too, since it may hide a listing.
                 if nameBytes == 0 { listingCount += 1 }
                 index += 4 + nameBytes / 4
             }

@@ -6,7 +6,8 @@ import DecreeReplica
 import DecreeRows
 import DecreeStorage
 
-/// Fetches the chosen entries of one shard into a `BackupLog`. All replicas have the same ones, so any of them may continue.
+/// Fetches one shard's chosen entries into a `BackupLog`. All replicas have the same chosen entries, so any of them can continue the
+/// download.
 final class LogDownload {
     private static let answerSeconds: Int = 10
     /// Longer than an election.
@@ -17,7 +18,7 @@ final class LogDownload {
     private let source: any BackupSource
     /// The nodes with a replica. The first is asked first, and keeps its log for this backup.
     private var nodes: [String]
-    /// Why each node has failed last.
+    /// The reason for each node's last failure.
     private var reasons: [String: String] = [:]
 
     init(_ shard: String, into log: BackupLog, from nodes: [String], _ source: any BackupSource) {
@@ -27,18 +28,18 @@ final class LogDownload {
         self.source = source
     }
 
-    /// The first node stays the first, if it is among them.
+    /// Replaces the nodes. The current first node stays first, if it is among `hosts`.
     func use(_ hosts: [String]) {
         nodes = hosts.filter { $0 == nodes.first } + hosts.filter { $0 != nodes.first }
         reasons = [:]
     }
 
-    /// Whether a node has said that its log is compacted beyond what this one needs next.
+    /// Whether a node reported that it has already compacted the next entry that this download needs.
     var isCompacted: Bool { hasCompacted(through: log.lastSlot.next) }
 
     func hasCompacted(through slot: Slot) -> Bool { reasons.values.contains { $0.contains("does not have slot \(slot) ") } }
 
-    /// Nil if no node gives it.
+    /// The chosen entry at `slot`. Nil if no node returns it.
     func chosenEntry(at slot: Slot) throws -> Entry? {
         for node in nodes {
             guard case .bulk(let bytes)? = try ask(node, ["READ", shard, String(slot.rawValue)]) else { continue }
@@ -55,10 +56,10 @@ final class LogDownload {
         }
     }
 
-    /// Fetches all that any node has now.
+    /// Fetches everything that any node has now.
     func fetchFromAll() throws { for node in nodes { _ = try fetchAvailable(from: node) } }
 
-    /// Returns a slot at or above all that were chosen before the call. Nil if no leader answers.
+    /// Returns a slot at or above every slot chosen before the call. Nil if no leader answers.
     func end(askingFirst leader: String?, retries: Bool) throws -> Slot? {
         var end: Slot?
         _ = try retrying(nodes.filter { $0 == leader } + nodes.filter { $0 != leader }, for: retries ? Self.retryMilliseconds : 0) { node in
@@ -79,7 +80,7 @@ final class LogDownload {
 
     var problems: String { nodes.compactMap { node in reasons[node].map { "\(node): \($0)" } }.joined(separator: "; ") }
 
-    /// Asks the nodes in turn until `attempt` returns true, or the time is over.
+    /// Tries the nodes in turn until `attempt` returns true, or the time runs out.
     private func retrying(_ nodes: [String], for milliseconds: Int64, _ attempt: (String) throws -> Bool) throws -> Bool {
         let deadline: Int64 = source.milliseconds + milliseconds
         while try !nodes.contains(where: attempt) {
@@ -89,7 +90,7 @@ final class LogDownload {
         return true
     }
 
-    /// False if the node fails. A busy log never ends, so the first page says how far to go.
+    /// Fetches what `node` has, and returns false if it fails. A busy log keeps growing, so the first page sets how far to read.
     private func fetchAvailable(from node: String, through end: Slot = Slot(.max)) throws -> Bool {
         var goal: Slot = end
         repeat {

@@ -6,29 +6,30 @@ package import DecreeSharding
 package import DecreeStatus
 package import DecreeStorage
 
-/// Keeps one generation of a followed backup: it copies the snapshots, and then adds to their logs in rounds (docs/internals/backups.md, "Going back").
+/// Maintains one generation of a continuous backup: it copies the snapshots, and then extends their logs in rounds
+/// (docs/internals/backups.md, "Going back").
 package final class LogFollower {
     package enum Progress: Hashable, Sendable {
-        /// The generation has all that was acknowledged before the round.
+        /// The generation has every write that was acknowledged before the round.
         case current
         case waiting(String)
-        /// It can't go on, and another one has to begin.
+        /// The generation can't continue, and a new one must start.
         case broken(String)
     }
 
-    /// Returns the description of the cluster that has this status, or nil if that is unknown for now. One that lacks any of the
-    /// `followed` shards is that of another cluster.
+    /// Returns the description of the cluster with this status, or nil if it is not available yet. A description that lacks any of the
+    /// `followed` shards belongs to another cluster.
     package typealias Describe = (ClusterStatus, _ followed: [String]) throws -> ClusterDescription?
 
     package let directory: String
-    /// As of the last round. It is on disk once `since` is set.
+    /// The manifest as of the last round. It is on disk once `since` is set.
     package private(set) var manifest: FollowManifest
     package private(set) var status: ClusterStatus
-    /// Adds what is in no shard's log to the manifest of a round. Returns why it can't for now.
+    /// Adds to a round's manifest what is not in any shard's log. Returns a reason if it can't yet.
     var complete: (inout FollowManifest, ClusterStatus) throws -> String? = { _, _ in nil }
     /// The manifest on disk.
     package private(set) var written: FollowManifest?
-    /// The last result of `complete`, so that the same line does not come each second.
+    /// The last result of `complete`. Kept so that the same message is not printed every second.
     private var reported: String?
     private let source: any BackupSource
     private let environment: StorageEnvironment
@@ -36,12 +37,12 @@ package final class LogFollower {
     private let copyCount: () -> Int
     private var rounds: RoundFiles
     private var logs: [String: LogDownload] = [:]
-    /// The logs of removed shards. To open one again would list the directory, which counts as a copy.
+    /// The logs of removed shards. They stay open, since reopening one would list the directory, which looks like the start of a copy.
     private var endedLogs: [String: BackupLog] = [:]
-    /// The source's `connectionCount` at which the nodes last had the same log as this generation, by shard.
+    /// For each shard, the source's `connectionCount` when the nodes' log last matched this generation's.
     private var comparedAt: [String: Int] = [:]
 
-    /// Continues `manifest`, or begins a generation in an empty directory. `copyCount` grows when a copy of the directory begins.
+    /// Continues `manifest`, or starts a generation in an empty directory. `copyCount` increases when a copy of the directory starts.
     package init(
         _ manifest: FollowManifest?, in directory: String, _ source: any BackupSource, _ status: ClusterStatus,
         environment: StorageEnvironment,
@@ -62,7 +63,7 @@ package final class LogFollower {
     /// The size of the logs that still grow.
     var logByteCount: UInt64 { logs.values.reduce(0) { $0 + ((try? $1.log.segmentByteCount()) ?? 0) } }
 
-    /// Comes before the first round of a new generation. It calls `meanwhile` about once a second.
+    /// Call this before the first round of a new generation. It calls `meanwhile` about once a second.
     package func copySnapshots(askingFirst endpoint: String, meanwhile: () throws -> Void) throws {
         guard let cluster = try describe(status, []) else { throw ExitFailure.unavailable("no node gives the cluster file") }
         manifest.removed = cluster.removedShards.map(\.name)
@@ -97,18 +98,18 @@ package final class LogFollower {
         }
     }
 
-    /// A shard that is followed from its first slot.
+    /// Follows a shard from its first slot, without a snapshot.
     private func add(_ name: String) {
         manifest.shards.append(FollowManifest.Shard(name: name))
         follow(FollowManifest.Shard(name: name), at: nil)
     }
 
-    /// It has acknowledged nothing, so it holds no other shard back.
+    /// Whether the shard has not started yet. It has acknowledged nothing, so it holds no other shard back.
     private func isWaitingToBegin(_ shard: FollowManifest.Shard) -> Bool {
         shard.genesis == nil && shard.end == 0 && status.hasNotBegun(shard.name)
     }
 
-    /// Why no restore could use the files, as far as their sizes and ends show.
+    /// Why a restore could not use the files, or nil. Checks only the snapshots' sizes, and the logs' first and last entries.
     func damage() -> String? {
         if let missing = manifest.missingSnapshot(in: directory, environment.fileSystem) { return missing }
         for shard in manifest.shards {
@@ -130,7 +131,8 @@ package final class LogFollower {
             from: hosts.filter { $0 == node } + hosts.filter { $0 != node }, source)
     }
 
-    /// Entries count only once a later status has shown that they are of the same groups, and that no unknown shard has begun.
+    /// Runs one round. Fetched entries count only once a later status shows that they come from the same groups, and that no unknown shard
+    /// has started.
     package func round() throws -> Progress {
         let began: UInt64 = source.wallMilliseconds
         var progress: Progress = .current
@@ -184,7 +186,8 @@ package final class LogFollower {
         return progress
     }
 
-    /// Nodes with older files choose other entries for the same slots. Nil if new entries can't count until that is known.
+    /// Whether the cluster lost the last entry that this generation has: nodes that run from older files choose different entries for the
+    /// same slots. Nil if that is unknown, and new entries must not count until it is known.
     private func hasLostEnd(of shard: FollowManifest.Shard) throws -> Bool? {
         if status.hasLost(slot: shard.end, of: shard.name) { return true }
         let end = Slot(shard.end)
@@ -193,7 +196,7 @@ package final class LogFollower {
             let download = logs[shard.name]
         else { return false }
         if let chosen = try download.chosenEntry(at: end) {
-            // A file that can't be read is found by `damage`.
+            // Read errors are ignored here, since `damage` finds them.
             if let own = try? download.log.entry(at: end), own != chosen { return true }
             let table = BackupTable(path: FollowManifest.tablePath(of: shard.name, in: directory), environment: environment)
             if shard.end == shard.slot, let stamp = try? table.appliedPosition().stamp, stamp != chosen.stamp { return true }
@@ -214,7 +217,7 @@ package final class LogFollower {
         written = manifest
     }
 
-    /// Lets the entries count that have been fetched since the last round.
+    /// Adds the entries fetched since the last round to the manifest.
     private func count(_ log: BackupLog, at index: Int) throws(StorageError) {
         let first = Slot(manifest.shards[index].end).next
         if first <= log.lastSlot, log.lastStamp.rawValue > source.wallMilliseconds + EntryWriteTimes.clockSkewMillisecondsMax {
@@ -237,7 +240,7 @@ package final class LogFollower {
             "no node has slot \(download.log.lastSlot.next) of \(download.shard) any more; a larger log-slots allows longer pauses")
     }
 
-    /// Returns a removed shard that may have had writes which this generation lacks.
+    /// Records the cluster's removed shards. Stops at one that may have had writes that this generation lacks, and returns its name.
     private func acceptRemovals(of cluster: ClusterDescription) throws -> String? {
         for shard in cluster.removedShards where !manifest.removed.contains(shard.name) {
             var isEmptied: Bool = shard.isCalledOff
@@ -259,19 +262,19 @@ package final class LogFollower {
 extension ClusterStatus {
     func geneses(of shard: String) -> [String] { replicas(of: shard).compactMap(\.replica.genesis) }
 
-    /// A majority keeps a chosen slot, unless the nodes have got older copies of their directories.
+    /// Whether the shard lost a chosen slot. That happens only if its nodes run from older copies of their directories.
     fileprivate func hasLost(slot: UInt64, of shard: String) -> Bool {
         guard let leader = leader(of: shard), let own = replica(of: shard, on: leader), own.voters.allSatisfy(answers) else { return false }
         return replicas(of: shard).allSatisfy { max($0.replica.lastSlot, $0.replica.chosenUpTo) < slot }
     }
 
-    /// A replica that has not bootstrapped votes for nothing.
+    /// Whether the shard can't have chosen anything yet. A replica that has not bootstrapped does not vote.
     func hasNotBegun(_ shard: String) -> Bool {
         let own: [StatusDocument.Shard] = replicas(of: shard).map(\.replica)
         return own.allSatisfy { $0.genesis == nil } && 2 * own.count { $0.role == "unborn" } >= max(own.first?.nodes?.count ?? .max, 1)
     }
 
-    /// The leader comes first.
+    /// The client addresses of the shard's replicas, leader first.
     func hosts(of shard: String) -> [String] {
         let all: [(node: Answer, replica: StatusDocument.Shard)] = replicas(of: shard)
         return (all.filter { $0.replica.role == "leader" } + all.filter { $0.replica.role != "leader" }).map(\.node.client)

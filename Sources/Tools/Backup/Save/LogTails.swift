@@ -4,7 +4,7 @@ import DecreePaxos
 import DecreeStatus
 package import DecreeStorage
 
-/// Fetches from a running cluster the entries that follow the logs of a backup or a node.
+/// Fetches from a running cluster the entries that come after the logs of a backup or a node.
 package final class LogTails {
     private static let keepUpMilliseconds: Int64 = 1_000
 
@@ -13,11 +13,11 @@ package final class LogTails {
     private let directory: String
     private var downloads: [String: LogDownload] = [:]
     private var keptUpAt: Int64
-    /// Why a shard of the cluster has no tail.
+    /// Why a shard of the cluster has no tail, by shard name.
     package private(set) var problems: [String: String] = [:]
     package let title: String
 
-    /// `stretches` are the last ones of their shards. The tails' files are made in `directory`.
+    /// `stretches` has the last stretch of each shard. The tails' files are created in `directory`.
     package init(after stretches: [LogStretch], from access: NodeAccess, in directory: String) throws {
         source = ConnectedNodes(access)
         status = try source.status()
@@ -40,7 +40,7 @@ package final class LogTails {
         let log = BackupLog(path: "\(directory)/\(shard).tail", after: last, environment: .onRealFileSystem())
         let download = LogDownload(shard, into: log, from: status.hosts(of: shard), source)
         downloads[shard] = download
-        // A cluster that was restored, or runs from older files, has other entries at the same slots.
+        // A cluster that was restored, or runs from older files, has different entries at the same slots.
         var isSame: Bool = stretch.genesis.map { genesis in status.geneses(of: shard).allSatisfy { $0 == genesis } } ?? true
         if isSame, last > .none {
             if let chosen = try download.chosenEntry(at: last) {
@@ -58,7 +58,7 @@ package final class LogTails {
         problems[shard] = problem
     }
 
-    /// Fetches all entries that were chosen before the call. The shard loses its tail if the nodes have dropped some of them.
+    /// Fetches all entries that were chosen before the call. Drops the shard's tail if the nodes have compacted some of them.
     package func catchUp(_ shard: String) throws {
         guard let download = downloads[shard] else { return }
         guard let last = try download.end(askingFirst: nil, retries: true) else {
@@ -72,7 +72,7 @@ package final class LogTails {
         try download.fetch(through: last)
     }
 
-    /// Makes the nodes keep their logs. Long work calls it often, and it does something about once a second.
+    /// Makes the nodes retain their logs. Call it often during long work: it acts only about once a second.
     package func keepUp() throws {
         guard source.milliseconds >= keptUpAt + Self.keepUpMilliseconds else { return }
         for download in downloads.values { try download.keepUp() }

@@ -5,15 +5,15 @@ import DecreeRESP
 import DecreeSQLite
 import DecreeStorage
 
-/// A snapshot of a shard that one node has made for a backup, and gives out in chunks.
+/// A snapshot of a shard that one node made for a backup, and serves in chunks.
 ///
-/// If the node fails, the error is `unavailable`, and another node may do.
+/// If the node fails, the error is `unavailable`, and another node can be tried.
 struct OfferedSnapshot {
     /// Making a snapshot of a large table takes a while.
     private static let makingSeconds: Int = 600
     private static let readingSeconds: Int = 30
-    /// A replica answers further reads with `BUSY` (`SnapshotExchange.pendingBackupReadsMax`). These chunks are 8 MiB, far below the
-    /// node's limit for replies that its clients have not read.
+    /// A replica answers further reads with `BUSY` (`SnapshotExchange.pendingBackupReadsMax`). This many chunks total 8 MiB, far below the
+    /// node's limit on unread replies.
     private static let chunksInFlightMax: Int = 32
 
     let slot: Slot
@@ -23,7 +23,7 @@ struct OfferedSnapshot {
     private let shard: String
     private let source: any BackupSource
 
-    /// Has the node make the snapshot. Its table must hold the slots up to `chosen`.
+    /// Asks the node to make the snapshot. Its table must hold the slots up to `chosen`.
     init(_ shard: String, at node: String, atLeast chosen: UInt64, _ source: any BackupSource, meanwhile: () throws -> Void) throws {
         let reply: Reply
         switch try source.ask(node, ["SNAPSHOT", shard], seconds: Self.makingSeconds, meanwhile: meanwhile) {
@@ -46,7 +46,7 @@ struct OfferedSnapshot {
         self.source = source
     }
 
-    /// Replaces the file at `path`. It calls `meanwhile` after each chunk too.
+    /// Downloads the snapshot, replacing the file at `path`. Also calls `meanwhile` after each chunk.
     func copy(to path: String, _ fileSystem: any StorageFileSystem, meanwhile: () throws -> Void) throws {
         var checksum = ChecksumStream()
         var offset: UInt64 = 0
@@ -63,17 +63,17 @@ struct OfferedSnapshot {
         }
     }
 
-    /// Has the node check its own files. A node of an older release refuses that.
+    /// Asks the node to check its own files. A node of an older release refuses that.
     func reportDamage(meanwhile: () throws -> Void) throws {
         _ = try source.ask(node, ["SNAPSHOT", "CHECK", shard, String(slot.rawValue)], seconds: Self.readingSeconds, meanwhile: meanwhile)
     }
 
     private static let endsEarly = ExitFailure.unavailable("the snapshot ends early")
 
-    /// Passes all chunks to `take`, in their order.
+    /// Passes all chunks to `take`, in order.
     private func readChunks(meanwhile: () throws -> Void, take: ([UInt8]) throws -> Void) throws {
         var offset: UInt64 = 0
-        // The node chooses the size of its chunks. So the first one is asked for alone, and gives the offsets of the others.
+        // The node chooses the chunk size. So request the first chunk alone, and derive the other offsets from its size.
         var chunkBytes: UInt64?
         var inFlightMax: Int = Self.chunksInFlightMax
         var progressedAt: Int64 = source.milliseconds
@@ -94,7 +94,7 @@ struct OfferedSnapshot {
             guard failure.code == .busy, source.milliseconds < progressedAt + 1_000 * Int64(Self.readingSeconds) else {
                 throw ExitFailure.unavailable("\(failure)")
             }
-            // All backups of a shard share the replica's limit, so leave the others more of it.
+            // All backups of a shard share the replica's limit, so back off to leave more for the others.
             inFlightMax = max(1, inFlightMax / 2)
             try source.pause()
             try meanwhile()

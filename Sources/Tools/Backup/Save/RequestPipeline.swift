@@ -25,6 +25,6 @@ package struct RequestPipeline {
 
     package mutating func recordAnswer() { answeredCount += 1 }
 
-    /// Has the unanswered requests sent again, since their connection has ended.
+    /// Marks the unanswered requests to be sent again, after their connection closed.
     mutating func rewind() { sentCount = answeredCount }
 }

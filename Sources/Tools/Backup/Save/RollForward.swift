@@ -4,15 +4,16 @@ import DecreeSQLite
 package import DecreeShardState
 package import DecreeStorage
 
-/// Brings the snapshots of several shards to one cut of their logs, and decides the transactions that are prepared there. It asks no node.
+/// Brings the snapshots of several shards to one cut of their logs, and decides the transactions that are prepared there. It contacts no
+/// node.
 package struct RollForward {
     package struct Shard {
         package let name: String
         package let table: BackupTable
         let log: BackupLog
-        /// The slot of the table. The log may begin earlier.
+        /// The last slot in the table. The log may begin earlier.
         let start: Slot
-        /// The cut lies here or before. It is a slot from `start` to the last one of `log`.
+        /// The latest possible cut. It lies between `start` and the last slot of `log`.
         let end: Slot
 
         package init(name: String, table: BackupTable, log: BackupLog, start: Slot? = nil, end: Slot) {
@@ -23,7 +24,7 @@ package struct RollForward {
 
     package let cut: BackupCut
     private let shards: [Shard]
-    /// The commits that the snapshots remember. The tables forget them as they go on.
+    /// The commits that the snapshots remember. Saved here, since the tables forget them as they roll forward.
     private let remembered: [LoggedCommit]
 
     /// Finds the cut, and changes no file.
@@ -45,7 +46,8 @@ package struct RollForward {
         return all
     }
 
-    /// Moves the ends forward, as far as the shards of a command need to keep their whole past. By their clocks, other shards may end too early.
+    /// Moves the ends forward as far as needed for the command's own shards to keep everything before it. Going by their clocks, other
+    /// shards may end too early.
     static func extending(_ shards: [Shard], toKeep boundary: CommandBoundary, moves: [MoveStep]) throws -> [Shard] {
         let remembered: [LoggedCommit] = try rememberedCommits(of: shards)
         let needed: [String: UInt64] = try BackupCut.slotsNeeded(by: boundary.anchors.mapValues(\.rawValue), moves: moves) { body in
@@ -64,14 +66,15 @@ package struct RollForward {
         return isFound
     }
 
-    /// Returns the entries that each table has got behind its cut. `atCut` is called before those, with the transactions that they commit.
+    /// Applies the logs up to the cut, and settles unfinished writes. Returns the entries added to each table after its cut. `atCut` is
+    /// called before those are added, with the transactions that they commit.
     package func run(atCut: (Set<TransactionID>) throws -> Void = { _ in }) throws -> [String: [SlottedEntry]] {
         var parts: [String: [OpenTransaction]] = [:]
         for shard in shards {
             try shard.table.rollForward(shard.log, through: Slot(cut.slots[shard.name] ?? 0))
             parts[shard.name] = try shard.table.openTransactions()
         }
-        // All decisions come first. Applying one lets waiting prepares through, and those are no votes.
+        // Decide everything before applying anything. Applying a decision lets waiting prepares through, which must not count as votes.
         let commits: [TransactionID: [PreparedSlot]] = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, remembered, $0) }
         try atCut(Set(commits.keys))
         var added: [String: [SlottedEntry]] = [:]
@@ -79,7 +82,7 @@ package struct RollForward {
         return added
     }
 
-    /// An entry that its session drops counts too: a `commit` is only ever sent once all participants have prepared.
+    /// An entry that its session discards counts too, since a `commit` is only sent once all participants have prepared.
     private static func forEachCommit(of shards: [Shard], _ remembered: [LoggedCommit], _ body: (LoggedCommit) -> Void) throws {
         remembered.forEach(body)
         for shard in shards {

@@ -3,13 +3,14 @@ import DecreeSQLite
 import DecreeStorage
 import Foundation
 
-/// The files `rounds.NUMBER.jsonl` of a generation, with a line for each round from that number on.
+/// A generation's `rounds.NUMBER.jsonl` files. Each has one line per round, starting at that number.
 ///
-/// A line is a whole `FollowManifest`, or a `Step` from the line before. Each file begins with a whole one, since a copy may lack any other file.
+/// A line is a full `FollowManifest`, or a `Step` from the previous line. Each file starts with a full one, since a copy may lack any other
+/// file.
 struct RoundFiles {
     private struct Step: Codable {
         let until: UInt64
-        /// The shards whose logs have grown.
+        /// The new ends of the shards whose logs grew.
         let ends: [String: UInt64]
 
         func applied(to former: FollowManifest) -> FollowManifest {
@@ -30,7 +31,7 @@ struct RoundFiles {
 
     private let directory: String
     private let fileSystem: any StorageFileSystem
-    /// The file that this value has begun. An earlier process may have left half a line in its own.
+    /// The file that this value started. Files of an earlier process are not continued, since they may end in half a line.
     private var current: OpenFile?
 
     private static let roundsPerFileMax: UInt64 = 600
@@ -41,9 +42,9 @@ struct RoundFiles {
         self.fileSystem = fileSystem
     }
 
-    /// Durable on return. A new file begins when `copyCount` has changed.
+    /// Appends a round, durably. Starts a new file if `copyCount` has changed.
     mutating func append(_ manifest: FollowManifest, number: UInt64, copyCount: () -> Int) throws {
-        // The names of new segments have to be durable before a round counts them.
+        // The names of new segments must be durable before a round refers to them.
         try fileSystem.syncDirectory(directory)
         var file = OpenFile(first: number, copyCount: copyCount())
         if let current, current.copyCount == file.copyCount, number < current.first + Self.roundsPerFileMax { file = current }
@@ -64,7 +65,7 @@ struct RoundFiles {
         return nil
     }
 
-    /// The damaged files that may have had a later round than this one.
+    /// The damaged files that may have contained a round after `round`.
     func damagedPaths(after round: UInt64 = 0) throws -> [String] {
         let all = try firstNumbers()
         return try all.dropFirst(all.lastIndex { $0 <= round } ?? 0).filter { try read($0).isDamaged }.map(path)
@@ -77,7 +78,7 @@ struct RoundFiles {
         return names.compactMap { UInt64($0.dropFirst("rounds.".count).dropLast(".jsonl".count)) }.sorted()
     }
 
-    /// A last line that is cut short is no damage.
+    /// A truncated last line does not count as damage.
     private func read(_ first: UInt64) throws(StorageError) -> (rounds: [FollowManifest], isDamaged: Bool) {
         let bytes: [UInt8] = try fileSystem.read(path(first), at: 0, count: Int(try fileSystem.byteCount(of: path(first)) ?? 0))
         let decoder = JSONDecoder()

@@ -4,13 +4,13 @@ import DecreeRESP
 import DecreeSharding
 import DecreeStatus
 
-/// `cluster.yaml` in a backup: the cluster file without its comments and its users. Anybody who reads the backup would get their passwords.
+/// `cluster.yaml` in a backup: the cluster file without its comments and its users, whose passwords anyone who reads the backup would get.
 package enum SavedClusterFile {
     package static let name: String = "cluster.yaml"
-    /// It takes the place of users that stood in the cluster file. So a restored node does not start without users.
+    /// The file that is referenced in place of inline users, so that a restored node does not start without users.
     private static let usersFile: String = "users.acl"
 
-    /// The file of a node that has the shards of `status`, and of those the newest map. The error says why there is none.
+    /// Fetches the cluster file. Among the nodes whose file has the shards of `status`, the one with the newest map wins.
     static func fetch(_ status: ClusterStatus, _ source: any BackupSource) throws -> Result<ParsedFile, QueryError> {
         let shards: [[String]] = status.newestShards.map { [$0.name, $0.keys] }
         let nodes: [ClusterStatus.Answer] = status.nodes.filter { $0.status != nil }
@@ -42,7 +42,7 @@ package enum SavedClusterFile {
         }
     }
 
-    /// What a node needs besides the file, and no backup has.
+    /// The files that a node needs besides the cluster file, and that no backup contains.
     static func missingFiles(of cluster: ClusterDescription) -> [String] {
         var files: [String] = cluster.encryption.map { ["its certificates in \($0.folder)"] } ?? []
         if case .file(let path)? = cluster.users { files.append("its users in \(path)") }

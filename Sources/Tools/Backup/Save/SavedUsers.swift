@@ -7,8 +7,8 @@ import DecreeStatus
 import DecreeStorage
 import Foundation
 
-/// What `ACL SETUSER` and `ACL DELUSER` have changed, on its way from one cluster's map to another's. It has the hashes of passwords, so only
-/// the owner may read its file.
+/// The changes made with `ACL SETUSER` and `ACL DELUSER`, as a backup carries them from one cluster's map to another's. They include
+/// password hashes, so only the owner may read the file.
 package struct SavedUsers {
     private var changes = UserChanges()
 
@@ -33,12 +33,12 @@ package struct SavedUsers {
         try take(text, from: path)
     }
 
-    /// The newest users of a followed backup.
+    /// The newest users of a continuous backup.
     package init(generation directory: String) throws(ExitFailure) {
         try self.init(in: directory, named: Self.name(ofVersion: Self.newestVersion(inGeneration: directory) ?? 0))
     }
 
-    /// A generation has a file for each version: rclone deletes its copy of a file that is replaced during the upload.
+    /// A generation has one file per version, because rclone deletes its copy of a file that is replaced during the upload.
     package static func name(ofVersion version: Int) -> String { "users.\(version).json" }
 
     static func newestVersion(inGeneration directory: String) -> Int? {
@@ -49,7 +49,7 @@ package struct SavedUsers {
         return versions.sorted().last { !JSONText.isCutShort(at: "\(directory)/\(name(ofVersion: $0))") }
     }
 
-    /// Nil if the backup, a directory or a single file, does not say which users there were.
+    /// Reads the users of a backup, which is a directory or a single file. Nil if the backup did not record them.
     package init?(backup path: String) throws {
         var isDirectory: ObjCBool = false
         if FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory), isDirectory.boolValue {
@@ -64,7 +64,8 @@ package struct SavedUsers {
         }
     }
 
-    /// The newest users of stopped nodes. A node's copy may be a second behind its replica of the map. Nil if there is neither.
+    /// The newest users of stopped nodes, from their copies and their replicas of the map: a copy may be a second behind. Nil if there is
+    /// neither.
     package init?(nodes directories: [String], report: (String) -> Void) throws {
         let folders: [String] = directories.map { "\($0)/\(ClusterDescription.mapName)" }
         guard folders.contains(where: { FileLookup.mayExist($0) }) else { return nil }
@@ -80,12 +81,12 @@ package struct SavedUsers {
         }
     }
 
-    /// Takes the users of a table of the map, if they are newer.
+    /// Adopts the users in a table of the map, if they are newer.
     mutating func take(table path: String) throws {
         if let text = try StoredACLUsers.json(inClusterMapTable: path) { try take(text, from: path) }
     }
 
-    /// Follows the map's log.
+    /// Adopts any newer users in these entries of the map's log.
     mutating func take(_ entries: [SlottedEntry]) {
         for text in StoredACLUsers.jsonWriteAttempts(in: entries) {
             if let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) { take(next) }

@@ -7,14 +7,14 @@ import DecreeSharding
 package import DecreeStatus
 package import DecreeStorage
 
-/// Makes the files of a backup, so that they have each transaction across shards wholly or not at all (docs/internals/backups.md).
-/// The cluster serves meanwhile.
+/// Creates a backup's files, so that they have each cross-shard transaction entirely or not at all (docs/internals/backups.md). The cluster
+/// keeps serving meanwhile.
 package final class ShardCopies {
     package struct Copy {
         package let shard: StatusDocument.Shard
-        /// The file has the shard's log up to here.
+        /// The last slot that comes from the shard's log.
         package fileprivate(set) var cut: Slot
-        /// The entries that have decided the file's open transactions and finished its long commands. They follow the cut.
+        /// The entries added after the cut, to decide the file's open transactions and finish its long commands.
         package fileprivate(set) var added: [SlottedEntry] = []
 
         package var slot: Slot { added.last?.slot ?? cut }
@@ -31,7 +31,8 @@ package final class ShardCopies {
     private var logs: [String: LogDownload] = [:]
     private var keptUpAt: Int64
 
-    /// `status` is of the backup's beginning. The node at `endpoint` is asked first. Each shard's file is made at its `path`, and is not synced.
+    /// `status` is from the start of the backup. The node at `endpoint` is asked first. Each shard's file is created at its `path`,
+    /// unsynced.
     package init(
         _ source: any BackupSource, _ status: ClusterStatus, endpoint: String, environment: StorageEnvironment,
         path: @escaping (_ shard: String) -> String
@@ -44,15 +45,15 @@ package final class ShardCopies {
         keptUpAt = source.milliseconds
     }
 
-    /// Unless it `needsLeaders`, a shard without one gives what its replicas have. After an error no file is left.
+    /// Copies all shards. Without `needsLeaders`, a leaderless shard contributes what its replicas have. An error leaves no file behind.
     package func take(needsLeaders: Bool = true) throws -> [Copy] {
         defer { delete(["-log", "-wal", "-shm", "-journal"]) }
         do {
-            // A move to a lost shard never ends. The files show whether they fit together.
+            // Skip this without `needsLeaders`: a move to a lost shard never ends. The files still show whether they are consistent.
             let moved: Set<String>? = needsLeaders ? try status.endedKeyMoves() : nil
             var copies: [Copy] = try copySnapshots()
             let ends: [RollForward.Shard] = try fetchLogs(needsLeaders: needsLeaders)
-            // The status comes before the long part: a later change can't be in the files.
+            // Get the status before the slow roll-forward, since a later change can't be in the files.
             let last: ClusterStatus = try source.status()
             try check(last, movedBefore: moved)
             try rollForward(&copies, ends, needsWhole: needsLeaders)
@@ -75,7 +76,7 @@ package final class ShardCopies {
 
     // MARK: Snapshots
 
-    /// Each shard's file is checked while the next one is made and copied. At most two checks run at once.
+    /// Each shard's file is checked while the next one is made and copied. At most two checks run concurrently.
     private func copySnapshots() throws -> [Copy] {
         var copies: [Copy] = []
         var finishPrevious: () throws -> Void = {}
@@ -94,7 +95,7 @@ package final class ShardCopies {
     // MARK: Logs
 
     private func follow(_ shard: String, after slot: Slot, at node: String) {
-        // A node that has not answered may be back, and lead.
+        // Include the nodes that did not answer, since one may be back as the leader.
         let hosts: [String] = status.replicas(of: shard).map(\.node.client) + status.nodes.filter { $0.status == nil }.map(\.client)
         let log = BackupLog(path: path(shard) + "-log", after: slot, environment: environment)
         logs[shard] = LogDownload(shard, into: log, from: [node] + hosts.filter { $0 != node }, source)
@@ -102,14 +103,15 @@ package final class ShardCopies {
 
     private var downloads: [LogDownload] { status.shardNames.compactMap { logs[$0] } }
 
-    /// A long copy would otherwise outlast the logs behind its first snapshots.
+    /// Keeps fetching the logs. Otherwise, during a long copy, the nodes would compact the entries after the first snapshots.
     private func keepUp() throws {
         guard source.milliseconds >= keptUpAt + Self.keepUpMilliseconds else { return }
         for download in downloads { try download.keepUp() }
         keptUpAt = source.milliseconds
     }
 
-    /// Fetches each shard's log up to its present end. All snapshots exist by now, so the ends lie behind all that any snapshot knows of another shard.
+    /// Fetches each shard's log up to its current end. All snapshots exist by now, so the ends are past anything that a snapshot knows of
+    /// another shard.
     private func fetchLogs(needsLeaders: Bool) throws -> [RollForward.Shard] {
         let ends: [Slot?] = try downloads.map { download in
             try keepUp()
@@ -136,7 +138,7 @@ package final class ShardCopies {
     // MARK: Finishing
 
     private func check(_ last: ClusterStatus, movedBefore moved: Set<String>?) throws(ExitFailure) {
-        // A shard that has come and gone meanwhile shows only in the ranges of the others.
+        // A shard that was added and removed meanwhile shows only in the ranges of the others.
         let hasNewRange: Bool = !Set(last.newestShards.map { [$0.name, $0.keys] }).isSubset(
             of: status.newestShards.map { [$0.name, $0.keys] })
         if let moved, try !last.endedKeyMoves().isSubset(of: moved) {
@@ -148,7 +150,7 @@ package final class ShardCopies {
         throw .unavailable("\(shard) was upgraded during the backup, which may lack parts of its transactions: run this again")
     }
 
-    /// The files of a cluster that has lost keys never fit together. Throws unless that explains it.
+    /// Throws unless lost keys explain why the files are inconsistent. The files of a cluster that has lost keys always are.
     private func excuseLostKeys(_ last: ClusterStatus, needsLeaders: Bool) throws(ExitFailure) {
         guard let keys = status.unservedKeys, keys == last.unservedKeys, try status.endedKeyMoves() == last.endedKeyMoves() else {
             throw ClusterStatus.keysAreMoving
@@ -174,7 +176,8 @@ package final class ShardCopies {
 }
 
 extension ClusterStatus {
-    /// A release without `DECREE LOG` keeps its groups below the level of transactions across shards.
+    /// Whether the backup must fetch the shard's log. A release without `DECREE LOG` keeps its groups below the feature level of
+    /// cross-shard transactions, so their logs are not needed.
     func backupNeedsLog(of shard: String) -> Bool {
         let isNew: Bool = replicas(of: shard).allSatisfy { $0.node.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.v3.rawValue }
         return shardNames.count > 1 && (isNew || takesTransactions(shard))
@@ -188,7 +191,7 @@ extension ClusterStatus {
         "keys are moving from one shard to another, and copies of both would not fit together: run this again once decree apply has finished"
     )
 
-    /// Names the splits and merges that have ended. Throws while keys are moving.
+    /// The splits and merges that have finished. Throws while keys are moving.
     fileprivate func endedKeyMoves() throws(ExitFailure) -> Set<String> {
         let moves: [(source: String, move: StatusDocument.KeyMove)] = nodes.flatMap { $0.status?.shards ?? [] }.flatMap { shard in
             (shard.keyMoves ?? []).map { (shard.name, $0) }

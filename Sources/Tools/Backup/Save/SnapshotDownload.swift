@@ -4,8 +4,8 @@ import DecreeSQLite
 import DecreeStatus
 import DecreeStorage
 
-/// Gets an intact snapshot of a shard into a file, from the first node that gives one. It checks the file as a restore would. That check
-/// runs between `copy` and `finish`, so the caller can copy another shard meanwhile.
+/// Downloads an intact snapshot of a shard to a file, from the first node that provides one. It checks the file as a restore would. The
+/// check runs between `copy` and `finish`, so the caller can copy another shard meanwhile.
 final class SnapshotDownload {
     private let shard: String
     private let chosen: UInt64
@@ -16,10 +16,10 @@ final class SnapshotDownload {
     /// The nodes that are yet to be asked.
     private var pending: ArraySlice<String>
     private var retried: Set<String> = []
-    /// Why the others have failed.
+    /// Why the nodes tried so far failed.
     private var reasons: [String]
 
-    /// A file that is copied, and whose check has begun.
+    /// A downloaded file whose check has started.
     struct UncheckedCopy {
         fileprivate let snapshot: OfferedSnapshot
         fileprivate let check: BackupWork
@@ -41,7 +41,7 @@ final class SnapshotDownload {
         reasons = hosts.isEmpty ? ["none of those that answer has its table"] : []
     }
 
-    /// Copies and checks, with nothing in between.
+    /// Runs `copy`, and then `finish` immediately.
     func run(meanwhile: () throws -> Void) throws -> OfferedSnapshot { try finish(copy(meanwhile: meanwhile), meanwhile: meanwhile) }
 
     func copy(meanwhile: () throws -> Void) throws -> UncheckedCopy {
@@ -50,7 +50,8 @@ final class SnapshotDownload {
                 let snapshot = try OfferedSnapshot(shard, at: node, atLeast: chosen, source, meanwhile: meanwhile)
                 source.report("\(shard): slot \(snapshot.slot), \(snapshot.byteCount) bytes, from \(node)")
                 began(snapshot)
-                // The snapshot may be damaged, or give way to clients' writes. Then the node makes another, or says how much room it needs.
+                // Try each node twice. The snapshot may be damaged, or be dropped to free space for clients' writes. The node then makes
+                // another, or says how much space it needs.
                 if retried.insert(node).inserted { pending.append(node) }
                 try snapshot.copy(to: table.path, fileSystem, meanwhile: meanwhile)
                 return UncheckedCopy(snapshot: snapshot, check: source.start { [table] in try table.verifyIntegrity() })
@@ -61,14 +62,14 @@ final class SnapshotDownload {
         throw ExitFailure.unavailable("no node gives a snapshot of \(shard): \(reasons.joined(separator: "; "))")
     }
 
-    /// Waits for the check, and returns the snapshot that the file has in the end. A damaged one is replaced by the next node's.
+    /// Waits for the check, and returns the snapshot that ends up in the file. A damaged one is replaced by the next node's.
     func finish(_ copied: UncheckedCopy, meanwhile: () throws -> Void) throws -> OfferedSnapshot {
         let node: String = copied.snapshot.node
         do {
             try copied.check.wait(meanwhile: meanwhile)
             return copied.snapshot
         } catch let error as StorageError where error.kind == .damaged {
-            // The hash has shown that the file is the node's. So the node has to learn of the damage.
+            // The hash matched, so the damage is in the node's own file. Tell the node.
             source.report("\(shard): the snapshot from \(node) is damaged, so that node should be checked with decree verify: \(error)")
             try copied.snapshot.reportDamage(meanwhile: meanwhile)
             reasons.append("\(node): its snapshot is damaged: \(error)")

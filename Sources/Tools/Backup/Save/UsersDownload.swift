@@ -8,7 +8,8 @@ import DecreeStatus
 import DecreeStorage
 import Foundation
 
-/// Fetches the users from the map's group as a shard is fetched: a snapshot, and later its log. So it needs no majority and no further rights.
+/// Fetches the users from the map's group in the same way as a shard: a snapshot, and then its log. So it needs no majority, and no extra
+/// permissions.
 struct UsersDownload {
     /// Nil while no map has been read.
     private(set) var users: SavedUsers?
@@ -25,7 +26,7 @@ struct UsersDownload {
         self.scratchPath = scratchPath
     }
 
-    /// Gets all changes that were acknowledged before `status`. Does nothing if the cluster has no map yet.
+    /// Fetches all changes that were acknowledged before `status`. Does nothing if the cluster has no map yet.
     mutating func catchUp(with status: ClusterStatus) throws {
         let status: ClusterStatus = status.withMap
         let chosen = Slot(status.chosenMax(Self.map))
@@ -54,7 +55,7 @@ struct UsersDownload {
     }
 
     private mutating func readSnapshot(_ status: ClusterStatus) throws {
-        // The snapshot has the hashes of passwords.
+        // Use a private directory, since the snapshot contains password hashes.
         try? FileManager.default.removeItem(atPath: scratchPath)
         guard mkdir(scratchPath, 0o700) == 0 else { throw OutputFile.failure("make", scratchPath) }
         defer { try? FileManager.default.removeItem(atPath: scratchPath) }

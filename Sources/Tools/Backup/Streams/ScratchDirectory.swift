@@ -6,7 +6,8 @@ import DecreeProcesses
 import Foundation
 import Synchronization
 
-/// A private directory for the files of a stream or of an unfinished backup. They are as large as the data, so they are deleted also when a signal ends the process.
+/// A private directory for the files of a stream or of an unfinished backup. They are as large as the data, so they are deleted even if a
+/// signal ends the process.
 package enum ScratchDirectory {
     package static let prefix: String = "decree.scratch."
     private static let paths = Mutex<Set<String>>([])
@@ -28,7 +29,7 @@ package enum ScratchDirectory {
         return try body(path)
     }
 
-    /// Passes `path` to `body`, or for `-` the backup that standard input has.
+    /// Passes `path` to `body`. For `-`, unpacks the backup from standard input, and passes its path instead.
     package static func withBackup<Value>(
         at path: String, in parent: String? = nil, salvages: Bool = false, _ body: (String) throws -> Value
     )
@@ -39,7 +40,7 @@ package enum ScratchDirectory {
         return try with(in: parent) { try body(try TarReader.unpack(stream, into: $0, salvages: salvages)) }
     }
 
-    /// `/tmp` is often in memory. Under a read-only root, the working directory may be the only volume.
+    /// Prefers `/var/tmp`, since `/tmp` is often in memory. With a read-only root, the working directory may be the only writable volume.
     private static var defaultParent: String {
         if let named = ProcessInfo.processInfo.environment["TMPDIR"], !named.isEmpty { return named }
         return ["/var/tmp", "/tmp", "."].first { access($0, W_OK | X_OK) == 0 } ?? "/tmp"
@@ -55,7 +56,7 @@ package enum ScratchDirectory {
         return String(decoding: template.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     }
 
-    /// Deletes what killed processes of this user have left. An empty directory may be about to get its lock.
+    /// Deletes the directories left by this user's killed processes. Empty ones are skipped, since their owner may be about to lock them.
     private static func deleteAbandoned(in parent: String) {
         func names(_ path: String) -> [String] { (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? [] }
         for path in names(parent).filter({ $0.hasPrefix(prefix) }).map({ "\(parent)/\($0)" }) where !names(path).isEmpty {
@@ -67,7 +68,7 @@ package enum ScratchDirectory {
         }
     }
 
-    /// SIGHUP is left alone, since `nohup` has to keep its effect.
+    /// SIGHUP is not watched, so that `nohup` still works.
     private static func watchSignals() -> WatchedSignals {
         WatchedSignals([SIGINT, SIGTERM]) { number in
             paths.withLock { (all) -> Void in
@@ -77,7 +78,7 @@ package enum ScratchDirectory {
         }
     }
 
-    /// The rename keeps a command that still runs from adding files.
+    /// Renames the directory first, so that a command that is still running can't add files.
     package static func delete(_ path: String) {
         try? FileManager.default.removeItem(atPath: rename(path, path + ".old") == 0 ? path + ".old" : path)
     }

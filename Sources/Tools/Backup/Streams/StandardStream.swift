@@ -5,7 +5,7 @@ import DecreeClient
 package import DecreeClusterFile
 import Foundation
 
-/// Standard input or output, where a command has got `-` for a path.
+/// Standard input or output, for a command that was given `-` as a path.
 package struct StandardStream {
     package static let path: String = "-"
     static let chunkBytes: Int = 256 << 10
@@ -19,7 +19,7 @@ package struct StandardStream {
         return StandardStream(descriptor: STDIN_FILENO)
     }
 
-    /// From now on, all that the process prints goes to standard error.
+    /// Reserves standard output for data. From now on, everything that the process prints goes to standard error.
     static func takeOutput() throws(ExitFailure) -> StandardStream {
         guard isatty(STDOUT_FILENO) == 0 else {
             throw .usage("standard output is a terminal: redirect it to a file or a pipe, and give docker, kubectl or ssh no -t")
@@ -28,7 +28,7 @@ package struct StandardStream {
         signal(SIGPIPE, SIG_IGN)
         StandardOutput.reserveForData()
         let stream = StandardStream(descriptor: STDOUT_FILENO)
-        // A shell creates the file of a redirection by its umask.
+        // A shell creates a redirection's file with its umask, which may let others read it.
         stream.restrict(to: 0o770)
         return stream
     }
@@ -40,7 +40,7 @@ package struct StandardStream {
         return output.st_mode & S_IFMT != S_IFCHR && output.st_dev == messages.st_dev && output.st_ino == messages.st_ino
     }
 
-    /// Returns fewer bytes only at the end.
+    /// Reads `count` bytes, or fewer at the end of the stream.
     package func read(_ count: Int) throws(ExitFailure) -> [UInt8] {
         var bytes: [UInt8] = Array(repeating: 0, count: count)
         var filled: Int = 0
@@ -64,18 +64,18 @@ package struct StandardStream {
         try failing { while let chunk = try file.read(upToCount: Self.chunkBytes), !chunk.isEmpty { try write(Array(chunk)) } }
     }
 
-    /// Takes all other permissions from the output, if it is a file of this user.
+    /// Removes all but these permissions from the output, if it is a file that this user owns.
     func restrict(to permissions: mode_t) {
         var status = stat()
         if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG { fchmod(descriptor, status.st_mode & permissions) }
     }
 
-    /// Makes the output durable, if it is a file. A pipe or a socket answers `EINVAL`.
+    /// Syncs the output, if it is a file. For a pipe or a socket, `fsync` fails with `EINVAL`.
     package func finish() throws(ExitFailure) {
         guard fsync(descriptor) == 0 || errno == EINVAL else { throw OutputFile.failure("sync", "the stream") }
     }
 
-    /// Follows a failed read. Another process that shares the descriptor may have made it non-blocking.
+    /// Called after a failed read. Another process that shares the descriptor may have made it non-blocking.
     private func waitForInput() throws(ExitFailure) {
         guard errno == EAGAIN || errno == EINTR else { throw OutputFile.failure("read", "the stream") }
         var request: pollfd = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)

@@ -30,7 +30,7 @@ package struct TarHeader: Hashable, Sendable {
     /// Nil for a link, a device and the like.
     package let kind: Kind?
 
-    /// The name has at most 100 bytes.
+    /// `name` must have at most 100 bytes.
     package init(file name: String, byteCount: UInt64) {
         self.name = name
         self.byteCount = byteCount

@@ -2,13 +2,13 @@ import DecreeClient
 package import DecreeClusterFile
 import Foundation
 
-/// Unpacks what `decree backup --out -` or `tar` has made of a backup. It makes only files and directories, and none outside of its directory.
+/// Unpacks a backup archived by `decree backup --out -` or `tar`. It creates only files and directories, and none outside its directory.
 package struct TarReader {
     private let stream: StandardStream
     private let directory: String
     private var offset: Int = 0
     private var isTruncated = false
-    /// What extension headers have said of the next member.
+    /// The attributes that extension headers set for the next member.
     private var attributes: [String: String] = [:]
 
     private static let attributeBytesMax: UInt64 = 1 << 20
@@ -17,8 +17,8 @@ package struct TarReader {
         ("lz4", [0x04, 0x22, 0x4D, 0x18]),
     ]
 
-    /// `directory` is empty. Returns the path of the backup, which the archive may have wrapped in directories.
-    /// With `salvages`, a truncated stream gives what it has.
+    /// Unpacks into `directory`, which must be empty. Returns the path of the backup, which the archive may have nested in directories.
+    /// With `salvages`, a truncated stream is unpacked as far as it goes.
     package static func unpack(_ stream: StandardStream, into directory: String, salvages: Bool = false) throws(ExitFailure) -> String {
         var reader = TarReader(stream: stream, directory: directory)
         do throws(ExitFailure) {
@@ -33,7 +33,7 @@ package struct TarReader {
         return path
     }
 
-    /// Says how to read an archive that was named like a backup in one file.
+    /// Throws with advice if `path`, given as a single-file backup, is really an archive.
     static func refuseArchive(at path: String) throws(ExitFailure) {
         guard let start = try? FileHandle(forReadingAtPath: path)?.read(upToCount: TarHeader.blockBytes) else { return }
         guard TarHeader(Array(start)) == nil else {
@@ -92,7 +92,7 @@ package struct TarReader {
         }
     }
 
-    /// A record of pax is `LENGTH NAME=VALUE\n`. The value of an extended attribute may have any bytes.
+    /// A pax record is `LENGTH NAME=VALUE\n`. The value of an extended attribute may contain any bytes.
     private mutating func takeRecords(_ bytes: ArraySlice<UInt8>) throws(ExitFailure) {
         var rest: ArraySlice<UInt8> = bytes
         while rest.first ?? 0 != 0 {
@@ -133,7 +133,8 @@ package struct TarReader {
         _ = try read(header.paddingBytes, in: header.name)
     }
 
-    /// Returns the member's path. It splits bytes, as the system does: a slash and a combining mark are one `Character`.
+    /// Creates the member's parent directories, and returns its path. It splits on bytes, as the kernel does, since a slash followed by a
+    /// combining mark is a single `Character`.
     private func makeParents(of name: String) throws(ExitFailure) -> String {
         let slash = UInt8(ascii: "/")
         let parts: [String] = name.utf8.split(separator: slash).map { String(decoding: $0, as: UTF8.self) }

@@ -9,7 +9,7 @@ package enum TarWriter {
     package static func pack(_ directory: String, into stream: StandardStream) throws(ExitFailure) {
         let names: [String] = try failing { try FileManager.default.contentsOfDirectory(atPath: directory).sorted() }
         if names.contains(SavedUsers.name), try !SavedUsers(in: directory).names.isEmpty { stream.restrict(to: 0o700) }
-        // The manifest comes last, so what tar unpacks of a truncated stream is no backup.
+        // The manifest comes last, so that a truncated stream does not unpack to something that looks like a backup.
         for name in names.filter({ $0 != BackupManifest.name }) + [BackupManifest.name] {
             let path: String = "\(directory)/\(name)"
             var status: stat = stat()
