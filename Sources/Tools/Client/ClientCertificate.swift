@@ -7,7 +7,8 @@ package struct ClientCertificate: Hashable, Sendable {
     package let chain: [NIOSSLCertificate]
     private let key: NIOSSLPrivateKey
 
-    /// Without `keyPath`, the key is in `NAME.key` beside `NAME.pem`, as `decree certificates` writes them, or else in the certificate's file.
+    /// Without `keyPath`, the key is in `NAME.key` next to `NAME.pem`, as `decree certificates` writes them, or else in the certificate's
+    /// file.
     package init(path: String, keyPath: String?, hasKeyOption: Bool = true) throws(ExitFailure) {
         let beside = (path as NSString).deletingPathExtension + ".key"
         let keyFile = keyPath ?? (FileManager.default.fileExists(atPath: beside) ? beside : path)

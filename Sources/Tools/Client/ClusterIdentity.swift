@@ -1,10 +1,10 @@
 import DecreeSharding
 package import DecreeStatus
 
-/// Tells a cluster from others. An address that a node advertises may lead elsewhere from this machine, as beside a tunnel or a container.
+/// Distinguishes a cluster from others. A node's advertised address may lead elsewhere from this machine, as with a tunnel or a container.
 package struct ClusterIdentity {
     package let name: String
-    /// By the name of the group. Two clusters may have the same name, and never the same genesis.
+    /// Each group's genesis, by group name. Two clusters may share a name, but never a genesis.
     private var geneses: [String: String]
 
     package init(_ node: StatusDocument) { self.init(node.cluster, [node]) }
@@ -19,7 +19,7 @@ package struct ClusterIdentity {
 
     package func fits(_ other: ClusterIdentity) -> Bool { name == other.name && geneses.allSatisfy { other.geneses[$0] ?? $1 == $1 } }
 
-    /// Adds the groups that have begun since.
+    /// Adds the groups that have started since this identity was taken.
     mutating func learn(from other: ClusterIdentity) { geneses.merge(other.geneses) { own, _ in own } }
 
     /// Throws unless the connection leads to a node of this cluster.
@@ -39,7 +39,7 @@ extension StatusDocument {
 }
 
 extension ClusterStatus {
-    /// An answer of another cluster or another node counts as none.
+    /// The status with replies from the wrong cluster or node turned into errors.
     package var withoutOtherNodes: ClusterStatus {
         var checked: ClusterStatus = self
         for (index, answer) in nodes.enumerated() {

@@ -23,7 +23,8 @@ extension ClusterStatus {
             throw .unavailable("\(error)" + (error.isAnswer ? "" : "; name another node with --endpoint HOST:PORT"))
         }
         let entry: RouteTable.Entry? = access.routes.entry
-        // The endpoint may be a load balancer. So the advertised address is better, if it leads to the same node. No two nodes get one address.
+        // Prefer the advertised address if it leads to the same node, since the endpoint may be a load balancer. Never show one address for
+        // two nodes.
         let showsEndpoint: Bool = entry?.advertised != .sameNode && !first.nodes.contains { $0.client == address.description }
         let answers: [Answer] = concurrently(first.nodes) { member in
             let client: String = showsEndpoint && member.name == entry?.status.node ? address.description : member.client
@@ -41,7 +42,7 @@ extension ClusterStatus {
         throw .unavailable("no node of \(configurationPath) answers: \(status.nodes.first?.error ?? "")")
     }
 
-    /// Asks every node that a cluster file names. `addresses` are those of nodes that still listen elsewhere.
+    /// Asks every node that a cluster file names. `addresses` overrides the address of nodes that still listen elsewhere.
     package static func gather(_ cluster: ClusterDescription, _ access: NodeAccess, at addresses: [String: Address] = [:]) -> ClusterStatus
     {
         let answers: [Answer] = concurrently(cluster.nodes) { node in
@@ -64,12 +65,12 @@ extension ClusterStatus {
         try NodeClient(address, access).status(seconds: 1)
     }
 
-    /// Names the cluster that a command uses. The default endpoint may lead to another one than the operator thinks.
+    /// Names the cluster that a command uses, since the default endpoint may lead to a different one than the operator expects.
     package func title(_ access: NodeAccess) -> String {
         "cluster \(cluster) at \(access.endpoint.isEmpty ? nodes.first { $0.status != nil }?.client ?? "no address" : access.endpoint)"
     }
 
-    /// Otherwise a command would work on either cluster, as it happens.
+    /// Throws if the nodes belong to two clusters. Otherwise a command would act on either one by chance.
     package func requireOneHistory() throws(ExitFailure) {
         for (ordinal, shard) in shardNames.enumerated() {
             guard case let sides = row(ordinal).histories(of: shard), sides.count > 1 else { continue }
@@ -99,7 +100,7 @@ extension ClusterStatus {
         return answer
     }
 
-    /// Each node gets a thread, so that distances and timeouts do not add up.
+    /// Asks each node on its own thread, so that latencies and timeouts do not add up.
     private static func concurrently<Member: Sendable>(_ nodes: [Member], _ ask: @escaping @Sendable (Member) -> Answer) -> [Answer] {
         let answers = Mutex<[Answer?]>(nodes.map { _ in nil })
         let group = DispatchGroup()

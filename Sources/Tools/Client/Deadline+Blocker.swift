@@ -2,8 +2,8 @@ package import DecreeClusterFile
 package import DecreeProcesses
 
 extension Deadline {
-    /// Returns once there is no obstacle. At the deadline, the last one is the reason why the command fails.
-    /// With `isEager`, the first pauses are shorter.
+    /// Polls until `blocker` returns nil. At the deadline, throws its last result as the reason. With `isEager`, the first pauses are
+    /// shorter.
     package func require(pollMilliseconds: UInt32 = 100, isEager: Bool = false, no blocker: () throws(ExitFailure) -> String?)
         throws(ExitFailure)
     {

@@ -17,11 +17,12 @@ package struct NodeAccess: Sendable {
     package let password: String?
     /// The certificate of the cluster's authority. Nil for a cluster that does not encrypt.
     package let authorityPath: String?
-    /// Nil unless the cluster lets only certified clients in.
+    /// Nil unless the cluster requires client certificates.
     package let certificate: ClientCertificate?
-    /// A server that is reached by its IP address may show a certificate for this name instead. The nodes of a hosted cluster share one.
+    /// A server that is reached by its IP address may present a certificate for this name instead. The nodes of a hosted cluster share one
+    /// name.
     package let serverName: String?
-    /// Copies share what has been found out from this endpoint.
+    /// Route cache, shared by all copies of this value.
     package let routes = RouteTable()
 
     package init(
@@ -49,9 +50,9 @@ package final class NodeClient: Sendable {
     /// Sending does not take the client's lock, so it never waits for a reader.
     private let stream: ChannelStream
     private let client: Mutex<BlockingClient<ChannelStream>>
-    /// Nil without a password.
+    /// The `AUTH` command. Nil without a password.
     private let login: [String]?
-    /// The login is sent before the next request of `ask`.
+    /// Whether to send the login before the next request.
     private let isLoginDue = Mutex<Bool>(true)
     private let passwordHint: String
 
@@ -66,7 +67,7 @@ package final class NodeClient: Sendable {
         self.address = address
         self.passwordHint = passwordHint
         client = Mutex(BlockingClient(stream, replyBytesMax: replyBytesMax))
-        // Before version 6, Redis takes no name.
+        // Before version 6, Redis's `AUTH` takes no user name.
         login = access.password.map { ["AUTH"] + (access.user.map { [$0] } ?? []) + [$0] }
     }
 
@@ -75,10 +76,10 @@ package final class NodeClient: Sendable {
     }
 
     var isConnected: Bool { stream.channel.isActive }
-    /// The error that has ended the connection, as the library has reported it.
+    /// The error that closed the connection, as the library reported it.
     package var channelError: (any Error)? { stream.inbox.firstError.withLock { $0 } }
 
-    /// Turns the connection into one to another node of the same cluster. TLS and the login begin again, with that node.
+    /// Turns this into a relayed connection to another node of the same cluster. TLS and the login start over with that node.
     func relay(to node: String, _ access: NodeAccess, seconds: Int) throws(QueryError) {
         _ = try ask(["DECREE", "RELAY", node], timeoutSeconds: seconds)
         isLoginDue.withLock { $0 = true }
@@ -96,13 +97,13 @@ package final class NodeClient: Sendable {
         do throws(QueryError) { return try answer(by: .now() + .seconds(timeoutSeconds)) } catch {
             guard login != nil, arguments != login, error.code == .noauth else { throw error }
         }
-        // A new node may have learnt the cluster's users between the login and the command.
+        // Log in again: a new node may have learned the cluster's users between the login and the command.
         isLoginDue.withLock { $0 = true }
         try request(arguments, timeoutSeconds: timeoutSeconds)
         return try answer(by: .now() + .seconds(timeoutSeconds))
     }
 
-    /// The first half of `ask`. It waits only for the login.
+    /// The sending half of `ask`. It waits only for the login.
     package func request(_ arguments: [String], timeoutSeconds: Int) throws(QueryError) {
         if let login, isLoginDue.withLock({ exchange(&$0, with: false) }) {
             do throws(QueryError) { _ = try ask(login, timeoutSeconds: timeoutSeconds) } catch {
@@ -115,18 +116,18 @@ package final class NodeClient: Sendable {
         send(Reply.request(arguments))
     }
 
-    /// The second half of `ask`. After a silence it may be called again.
+    /// The receiving half of `ask`. It may be called again after a timeout.
     package func answer(by deadline: DispatchTime) throws(QueryError) -> Reply {
         let reply = try reply(by: deadline)
         guard case .error(let text) = reply else { return reply }
-        // The node's advice is for the users of redis-cli.
+        // Replace the node's advice, which is meant for users of redis-cli.
         let error = QueryError(reply: text.replacing("connect with TLS, as redis-cli --tls does", with: "add --tls authority.pem"))
         throw error.code == .noauth ? QueryError("\(text) \(passwordHint)", error.kind) : error
     }
 
     package func send(_ bytes: [UInt8]) { stream.send(bytes) }
 
-    /// An error is a reply too.
+    /// The next reply. An error reply is returned, and not thrown.
     package func reply(by deadline: DispatchTime) throws(QueryError) -> Reply {
         do throws(ClientFailure) {
             return try client.withLock { (client) throws(ClientFailure) -> Reply in
@@ -138,7 +139,7 @@ package final class NodeClient: Sendable {
         }
     }
 
-    /// What has come, without looking for replies. Nil if nothing comes in time.
+    /// The raw bytes received, without parsing replies. Nil on timeout.
     package func receive(by deadline: DispatchTime) throws(QueryError) -> [UInt8]? {
         do throws(ClientFailure) { return try stream.inbox.take(by: deadline, from: stream.channel) } catch {
             guard error == .timedOut else { throw failure(error) }
@@ -212,7 +213,7 @@ package final class NodeClient: Sendable {
             return "there is no such host"
         case let error as IOError: return String(cString: strerror(error.errnoCode))
         case ChannelError.connectTimeout: return "no answer in time"
-        // The library names TLS alerts only in its texts.
+        // The library identifies TLS alerts only in its error texts.
         case _ where "\(error)".contains("CERTIFICATE_REQUIRED"):
             return "the node lets only certified clients in: name a certificate with --certificate; decree certificates --client makes one"
         case _ where ["ALERT_UNKNOWN_CA", "ALERT_CERTIFICATE_", "ALERT_DECRYPT_ERROR"].contains(where: { "\(error)".contains($0) }):
@@ -254,7 +255,7 @@ private struct ChannelStream: BlockingStream, Sendable {
     func receive() throws(ClientFailure) -> [UInt8] { try inbox.take(by: deadline, from: channel) }
 }
 
-/// Queues a connection's input for the thread that waits for it. Nothing is read while that thread is far behind.
+/// Queues a connection's input for the thread that waits for it. Reading pauses while that thread is far behind.
 private final class Inbox: ChannelDuplexHandler, Sendable {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer

@@ -6,8 +6,8 @@ import Synchronization
 
 /// Connects the operator's commands to a node: at its advertised address, or through the endpoint (`DECREE RELAY`).
 ///
-/// The advertised address of the endpoint's own node shows whether this machine is inside the cluster's network. Inside, the direct way comes
-/// first. Outside, advertised addresses may hang or lead to another cluster, so the endpoint comes first.
+/// The advertised address of the endpoint's own node shows whether this machine is inside the cluster's network. If so, a direct connection
+/// is tried first. If not, advertised addresses may hang or lead to another cluster, so the endpoint is tried first.
 package struct NodeRoutes: Sendable {
     package typealias Target = RouteTable.Target
 
@@ -19,14 +19,14 @@ package struct NodeRoutes: Sendable {
 
     package let access: NodeAccess
     package var replyBytesMax: Int = 16 << 20
-    /// The timeout for a status at an advertised address.
+    /// The timeout for a status request to an advertised address.
     package var seconds: Int = 1
 
     private var table: RouteTable { access.routes }
-    /// A tunnel accepts a connection first, and only then makes its own.
+    /// Longer than `seconds`, since a tunnel accepts a connection first, and only then opens its own.
     private var endpointSeconds: Int { seconds + 2 }
 
-    /// Returns the report of the node that answers at the endpoint now. From then on, the endpoint is a way to all nodes.
+    /// Returns the status of the node that now answers at the endpoint. From then on, all nodes can be reached through the endpoint.
     func enter(at endpoint: Address) throws(QueryError) -> StatusDocument {
         let status: StatusDocument = try NodeClient(endpoint, access).status(seconds: endpointSeconds)
         let identity = ClusterIdentity(status)
@@ -40,7 +40,7 @@ package struct NodeRoutes: Sendable {
         return status
     }
 
-    /// The report may be of another node or cluster, if nothing better answers.
+    /// The target's status. It may come from another node or cluster, if no route reaches the right one.
     package func status(of target: Target) throws(QueryError) -> StatusDocument {
         if let kept = table.takeConnection(to: target) {
             do throws(QueryError) {
@@ -76,7 +76,7 @@ package struct NodeRoutes: Sendable {
         }
     }
 
-    /// A new connection, which belongs to the caller.
+    /// Opens a new connection, which the caller owns.
     package func connect(to target: Target) throws(QueryError) -> Connection {
         let connection: Connection
         if let entry = table.entry {
@@ -91,7 +91,7 @@ package struct NodeRoutes: Sendable {
         return connection
     }
 
-    // MARK: Choosing a way
+    // MARK: Choosing a route
 
     private func probe(_ status: StatusDocument, at endpoint: Address) -> RouteTable.Entry.Advertised {
         guard let own = status.nodes.first(where: { $0.name == status.node }), let address = try? Address(client: own.client) else {
@@ -146,7 +146,7 @@ package struct NodeRoutes: Sendable {
             try client.relay(to: target.name, access, seconds: endpointSeconds)
             return Connection(client: client, status: try client.status(seconds: endpointSeconds), way: .throughEndpoint)
         } catch {
-            // The connection's errors name the endpoint, which has just answered.
+            // The error names the endpoint, which has just answered, so name the target instead.
             let reason: String =
                 error.isAnswer
                 ? String(error.reason.trimmingPrefix("UNAVAILABLE ")) : error.reason.replacing("\(entry.endpoint)", with: target.name)

@@ -1,15 +1,15 @@
-/// Why a request of a tool has failed: a kind for the caller, and a sentence for the operator.
+/// Why a tool's request failed: a kind for the caller, and a message for the operator.
 package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     package enum Kind: Hashable, Sendable {
-        /// There is no connection, or it has ended.
+        /// The connection could not be opened, or was closed.
         case disconnected
         /// One side does not accept the other's certificate.
         case certificateRefused
-        /// The connection is open, and nothing has come in time.
+        /// The connection is open, but the request timed out.
         case silence
-        /// The endpoint is willing to relay, and does not reach the node.
+        /// The endpoint is willing to relay, but can't reach the node.
         case behindRelay
-        /// The server has answered. There is no code if its answer is of no use, or is an error that the tools do not know.
+        /// The server replied. The code is nil if the reply is unusable, or is an error that the tools do not know.
         case answer(Code?)
     }
 
@@ -30,13 +30,13 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
 
     package var code: Code? { if case .answer(let code) = kind { code } else { nil } }
     package var isAnswer: Bool { kind == .answer(code) }
-    /// Only other credentials can cure it.
+    /// Whether only different credentials can fix the error.
     package var isRefusalOfAccess: Bool { kind == .certificateRefused || code == .noauth || code == .wrongpass || code == .noperm }
-    /// A retry would get the same answer.
+    /// Whether a retry would get the same answer.
     package var isFinal: Bool { isAnswer && code != .busy && code != .unavailable }
     package var reason: String { String(description.trimmingPrefix("ERR ")) }
 
-    /// A line of progress, without the error's code: the command has not failed.
+    /// A progress message. It omits the error's code, since the command has not failed.
     package func waitingLine(for node: String) -> String {
         let cause = code == .noperm ? description[...] : description.trimmingPrefix(/[A-Z]{3,}\s/)
         return "waiting for \(node): \(cause)"

@@ -2,14 +2,14 @@ package import DecreeSharding
 package import DecreeStatus
 package import Synchronization
 
-/// What `NodeRoutes` remembers while a command runs. May be used on any thread.
+/// What `NodeRoutes` remembers while a command runs. Thread-safe.
 package final class RouteTable: Sendable {
     package struct Target: Hashable {
         package let name: String
         package let address: Address
     }
 
-    /// The node that has first answered at the endpoint. Behind a load balancer, others answer there too.
+    /// The node that first answered at the endpoint. Behind a load balancer, others answer there too.
     package struct Entry {
         /// Where the node's advertised address leads from this machine.
         package enum Advertised { case sameNode, nowhere, otherNode }
@@ -26,9 +26,9 @@ package final class RouteTable: Sendable {
     package struct Contents {
         /// Nil without an endpoint, and until it has answered.
         var entry: Entry?
-        /// The way that has last led to each node.
+        /// The route that last reached each node.
         var ways: [Target: Way] = [:]
-        /// A relayed connection takes up to eight round trips to open, so one is kept for each node. No answer is due on these.
+        /// Connections with no replies outstanding. One is kept for each node, since a relayed one takes up to eight round trips to open.
         var idle: [Target: NodeClient] = [:]
     }
 

@@ -2,7 +2,7 @@ package import DecreeClusterFile
 package import DecreeRows
 import DecreeSharding
 
-/// Chooses keys by their exact names or by patterns of `KEYS`, in one database or in all.
+/// Selects keys by exact name or by `KEYS` pattern, in one database or in all.
 package struct KeyFilter {
     package let patterns: [Bytes]
     private let names: Set<Bytes>
@@ -21,14 +21,14 @@ package struct KeyFilter {
 
     package var matchesAllNames: Bool { globs.isEmpty && names.isEmpty }
 
-    /// All names that match. Nil if a pattern has wildcards.
+    /// The list of all matching names. Nil if a pattern has wildcards.
     package var literalNames: [Bytes]? { !matchesAllNames && globs.map(\.literalPrefix) == patterns ? patterns + names : nil }
 
-    /// Nil unless it is the only condition on a name.
+    /// The pattern, if it is the only condition on names.
     package var onlyPattern: Bytes? { patterns.count == 1 && names.isEmpty ? patterns[0] : nil }
 
-    /// The keys that are spelled like a pattern and do not match, such as `cart[1]`. If one exists, the user has probably meant it. Nil if
-    /// there can be none.
+    /// A filter for keys that are spelled like a pattern but do not match it, such as `cart[1]`. If one exists, the user probably meant it.
+    /// Nil if there can be none.
     package var keysMistakenForPatterns: KeyFilter? {
         let unmatched: [Bytes] = patterns.filter { !matches(name: $0) }
         return unmatched.isEmpty ? nil : KeyFilter(patterns: [], names: unmatched, database: database)
@@ -40,7 +40,7 @@ package struct KeyFilter {
         )
     }
 
-    /// False only if no key of this range matches. A key of another database begins with its name too.
+    /// False only if no key in this range can match. A stored key begins with its name in every database.
     package func mayMatch(from lower: Key, before upper: Key?) -> Bool {
         matchesAllNames
             || (globs.map(\.literalPrefix) + names).contains { prefix in
@@ -58,8 +58,8 @@ package struct KeyFilter {
 /// The keys of a backup, as of one instant.
 package protocol SavedKeys {
     var clusterName: String { get }
-    /// False if the backup lacks the key's shard, or may lack its last writes. The backup can't say then that the key did not exist.
+    /// False if the backup lacks the key's shard, or may lack its last writes. A key missing from the backup may then still have existed.
     func covers(_ key: Key) -> Bool
-    /// Keys that have expired may come.
+    /// May include keys that have expired.
     func forEachKey(in filter: KeyFilter, _ body: (Key, any ReadableRows) throws -> Void) throws
 }

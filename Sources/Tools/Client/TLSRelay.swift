@@ -4,9 +4,9 @@ import Foundation
 import NIOCore
 import NIOPosix
 
-/// Lets `decree bench`, which speaks no TLS, reach a node that encrypts. Each connection to a Unix socket gets an encrypted one to the node.
+/// Lets `decree bench`, which has no TLS, reach a node that requires it. Each connection to a Unix socket is relayed over TLS to the node.
 ///
-/// The socket lies in a directory that only this user can enter, since it leads into the cluster with the user's certificate.
+/// The socket is in a directory that only this user can enter, since it gives access to the cluster with the user's certificate.
 package final class TLSRelay {
     private let directory: String
     private let listener: any Channel

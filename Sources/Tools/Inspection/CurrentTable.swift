@@ -8,8 +8,8 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// Gets `decree sql` a table with all writes that a replica had applied when this object was made. The table's file and the ledger's chosen
-/// index are both written after the replies. So it waits for the node, or applies the log to a copy.
+/// Provides `decree sql` with a table that has all writes that a replica had applied when this object was created. The table's file and the
+/// ledger's chosen index are both written after the replies. So this waits for the node, or applies the log to a copy.
 final class CurrentTable {
     let name: String
     /// Nil in a backup.
@@ -19,32 +19,32 @@ final class CurrentTable {
     private var original: String
     private let listing: BackupManifest.Shard?
     private var copy: BackupTable?
-    /// Why there can be no copy.
+    /// Why a copy can't be made.
     private var blocker: StorageError?
-    /// The last entry of the log that the table has. `finish` adds entries of its own.
+    /// The last log entry in the table, not counting the entries that `finish` adds.
     private(set) var loggedUpTo: Slot
-    /// The transactions across shards that only the copy has committed.
+    /// The cross-shard transactions that are committed only in the copy.
     private(set) var commits: [TransactionID: [PreparedSlot]] = [:]
-    /// The table's slot when it first had all writes and decisions. Long commands up to there have to finish, since a commit may be one.
+    /// The table's slot when it first had all writes and decisions. Long commands up to that slot must finish, since a commit may be one.
     private var decidedAt: Slot?
-    /// The slot up to which the node's own files say that all is chosen.
+    /// The chosen index, according to the node's own files.
     private var chosenUpTo: Slot
     private var avoidsCopy: Bool = false
     private let key: Key?
     private let tail: UnwrittenLog
     private let scratch: SQLScratch
 
-    /// A quiet node writes its table within this time.
+    /// An idle node writes its table within this time.
     private static let quietWait: Duration = .milliseconds(150)
     /// Under load a node writes its tables every 5 s.
     private static let longestWait: Duration = .seconds(10)
-    /// A node that is in touch with its group learns of chosen slots within this time.
+    /// A node that is in contact with its group learns of chosen slots within this time.
     private static let contactWait: Duration = .seconds(2)
-    /// To copy such a table is much quicker than to wait for a node under load.
+    /// Copying a table up to this size is much faster than waiting for a node under load.
     private static let smallBytesMax: UInt64 = 64 << 20
     private static let environment = ScratchReplay.environment
 
-    /// With `key`, the rows of other keys may stay behind.
+    /// With `key`, the rows of other keys may be outdated.
     init(_ shard: SQLSource.Shard, key: Key?, scratch: SQLScratch) throws(StorageError) {
         let progress = try Self.advising { () throws(StorageError) in
             if let replica = shard.replica { try replica.table() } else { try StoredTable(path: shard.path) }
@@ -63,7 +63,7 @@ final class CurrentTable {
 
     var path: String { copy?.path ?? original }
 
-    /// The prepared transactions across shards that may have been acknowledged before the call.
+    /// The prepared cross-shard transactions that may have been acknowledged before the call.
     var undecided: [OpenTransaction] { mayChange ? progress.openTransactions.filter { $0.isUndecided && Slot($0.slot) <= tail.end } : [] }
 
     /// Whether a split or a merge has reached another stage in the file since `progress` was read.
@@ -82,7 +82,7 @@ final class CurrentTable {
         return slot <= decidedAt ?? slot || progress.hasUnfinishedFlushCommand
     }
 
-    /// Whether the fate of a write has been unknown for `longestWait` already.
+    /// Whether some write has been waiting for `longestWait` without being known as chosen.
     private var hasOverdueWrite: Bool {
         guard let write = tail.writes.first(where: { $0.slot > chosenUpTo }) else { return false }
         return Duration.seconds(Date().timeIntervalSince1970) - Duration.milliseconds(write.stamp.rawValue) >= Self.longestWait
@@ -95,7 +95,7 @@ final class CurrentTable {
 
     // MARK: Catching up
 
-    /// For a node that runs. Only chosen entries count, and the node soon records which those are.
+    /// Catches up with a running node. Only chosen entries count, and the node soon records which those are.
     func follow(since start: ContinuousClock.Instant, avoidsCopy: Bool) throws {
         self.avoidsCopy = avoidsCopy
         let firstChosen: Slot = chosenUpTo
@@ -117,13 +117,13 @@ final class CurrentTable {
         }
     }
 
-    /// For a node that has stopped. Like a restore, this includes the entries whose fate the ledger does not know, since they may have been
+    /// Catches up with a stopped node. Like a restore, this includes entries that are not known to be chosen, since they may have been
     /// acknowledged.
     func recover() throws {
         if !isCurrent { try replay(through: tail.end) }
     }
 
-    /// Throws if the table is damaged, since the shell knows nothing of checksums. It reads the whole file.
+    /// Throws if the table is damaged, since the shell does not verify checksums. Reads the whole file.
     func checkForDamage() throws {
         if try listing?.isUnchanged(path) == true { return }
         try Self.advising { () throws(StorageError) in try progress.checkPagesOrRows() }
@@ -136,7 +136,7 @@ final class CurrentTable {
         }
     }
 
-    /// Carries out the long commands and these commits, and gives the table the views of this release.
+    /// Completes the long commands, applies these commits, and gives the table this release's views.
     func finish(committing decided: [TransactionID: [PreparedSlot]]) throws {
         guard hasUnfinishedCommand || !decided.isEmpty || !progress.hasCurrentSchema else { return }
         try changeCopy { table in
@@ -161,7 +161,7 @@ final class CurrentTable {
         }
     }
 
-    /// Makes the copy if there is none. If it can't be written, the original counts again.
+    /// Runs `body` on the copy, which is created if needed. If the copy can't be written, falls back to the original.
     private func changeCopy(_ body: (BackupTable) throws -> Void) throws {
         guard blocker == nil else { return }
         do {
@@ -187,7 +187,7 @@ final class CurrentTable {
 
     // MARK: Warnings
 
-    /// A line for each way in which the table lacks writes that may have been acknowledged.
+    /// A warning for each way in which the table lacks writes that may have been acknowledged.
     var gaps: [String] {
         var lines: [String] = []
         let missing: [(slot: Slot, stamp: Stamp)] = tail.writes.filter { $0.slot > loggedUpTo }
@@ -204,7 +204,7 @@ final class CurrentTable {
         return lines
     }
 
-    /// A line for each other way in which the table may differ from what the node had applied.
+    /// A warning for each other way in which the table may differ from what the node had applied.
     func caveats() throws -> [String] {
         var lines: [String] = []
         let uncertain: Int = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }

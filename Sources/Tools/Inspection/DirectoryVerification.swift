@@ -35,7 +35,7 @@ package struct DirectoryVerification {
         severities = findings.map(\.severity)
     }
 
-    /// Whether the node's own files are enough for it to serve all that it has acknowledged.
+    /// Whether the node's own files are enough for it to serve everything that it acknowledged.
     package var passes: Bool { severities.allSatisfy { $0 <= .repairable } }
 
     package var summary: String {
@@ -74,7 +74,7 @@ package struct DirectoryVerification {
         return [VerificationFinding(.unchecked, path, "only the node's user may read it: run this as that user")]
     }
 
-    /// Checks the files beside the replicas, and that no replica is gone.
+    /// Checks the node's files outside the replicas, and that no replica is missing.
     private static func findings(ofNode directory: String, _ replicas: [String]) -> [VerificationFinding] {
         let folder = "\(directory)/\(ClusterDescription.mapName)"
         var findings = unreadableMap(in: directory)

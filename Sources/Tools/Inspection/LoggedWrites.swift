@@ -4,33 +4,33 @@ import DecreeRows
 import DecreeShardState
 import DecreeStorage
 
-/// Finds the writes in the chosen entries of one shard, without the commands that its table has refused. It applies nothing.
+/// Finds the writes in one shard's chosen entries, except for the commands that its table refused. It applies nothing.
 struct LoggedWrites {
     struct Write {
         let origin: CommandOrigin
         /// One write of a client, or the removal of expired keys.
         let mutation: Mutation
-        /// Its place among the commands of a transaction or of a shared entry.
+        /// Its index among the commands of a transaction or of a shared entry.
         var position = 0
-        /// `WATCH` may have aborted it.
+        /// Whether `WATCH` may have aborted it.
         var isDoubtful = false
-        /// For a transaction across shards, the slot of its first lock. The writes that the log has behind that may have waited for it.
+        /// For a cross-shard transaction, the slot of its first lock. Writes logged after that may have waited for it.
         var lockedAt: Slot?
     }
 
     var refusals: RefusedCommandTable
     private let key: Key?
-    /// A transaction across shards counts at its commit.
+    /// The writes of prepared cross-shard transactions. They are reported at the commit.
     private var prepared: [TransactionID: [Write]] = [:]
     private var locks: [TransactionID: Slot] = [:]
 
-    /// With `key`, it leaves out the commands that do not name that key in any database.
+    /// With `key`, omits the commands that do not name that key in any database.
     init(key: Key?, _ refusals: RefusedCommandTable) {
         self.key = key
         self.refusals = refusals
     }
 
-    /// The entries come in their order.
+    /// The writes that take effect at `entry`. Pass the entries in log order.
     mutating func writes(of entry: SlottedEntry) -> [Write] {
         guard refusals[entry.slot] != .all, case .command(let bytes) = entry.entry.content, !SessionCommand.isTransfer(bytes),
             let command = try? SessionCommand(bytes: bytes)
@@ -78,6 +78,6 @@ struct LoggedWrites {
 }
 
 extension WriteOperation {
-    /// An equivalent command as `redis-cli` reads it, or a comment.
+    /// An equivalent command in `redis-cli` syntax, or else a comment.
     package var redisText: String { redisCommand.lines ?? "# no command: \(name)" }
 }

@@ -10,7 +10,8 @@ struct NodeLog {
     /// Nil if the log is empty.
     let firstStamp: Stamp?
 
-    /// A running node compacts its log meanwhile. If that overtakes the copy, the copy begins again.
+    /// Copies the log up to `end`. A running node keeps compacting it, and if compaction overtakes the copy, the copy starts over from
+    /// there.
     init(of replica: StoredReplica, through end: Slot, at path: String) throws {
         var log = BackupLog(path: path, after: end, environment: ScratchReplay.environment)
         var firstStamp: Stamp?
@@ -30,7 +31,7 @@ struct NodeLog {
         self.firstStamp = firstStamp
     }
 
-    /// Returns the slot of the oldest table that the log continues, or nil if the node has none.
+    /// Copies the oldest table that the log continues, and returns its slot. Nil if the node has none.
     func copyOldestTable(to table: BackupTable, note: (String) -> Void) throws -> Slot? {
         guard log.slotBeforeFirstEntry > .none else {
             try table.makeEmpty(for: replica.owner)

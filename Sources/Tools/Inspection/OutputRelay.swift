@@ -1,14 +1,15 @@
 import DecreeClusterFile
 import Foundation
 
-/// Passes the output of the `sqlite3` shell on to a file, a terminal or a non-blocking pipe. The shell itself ignores a write that fails, so on a full disk it
-/// would exit with 0 after a part of the answer. Older shells also print control bytes raw, which a terminal would obey.
+/// Relays the output of the `sqlite3` shell to a file, a terminal or a non-blocking pipe. The shell ignores failed writes, so on a full
+/// disk it would exit with 0 after a partial answer. Older shells also print raw control bytes, which a terminal would interpret.
 struct OutputRelay {
-    /// The end of the pipe that the shell writes.
+    /// The end of the pipe that the shell writes to.
     let input: Int32
     private let output: Int32
 
-    /// Nil for a blocking pipe, whose reader reports its own errors, and for a shell that prompts: that one edits its lines on the terminal.
+    /// Nil for a blocking pipe, whose reader reports its own errors, and for an interactive shell, which needs the terminal for line
+    /// editing.
     static func ifNeeded(isInteractive: Bool) throws(ExitFailure) -> OutputRelay? {
         let mayFailUnseen: Bool = lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0 || fcntl(STDOUT_FILENO, F_GETFL) & O_NONBLOCK != 0
         guard isatty(STDOUT_FILENO) == 1 ? !isInteractive : mayFailUnseen else { return nil }
@@ -19,7 +20,7 @@ struct OutputRelay {
         return OutputRelay(input: ends[1], output: ends[0])
     }
 
-    /// Returns when the shell, which runs by now, has closed its end. After a failure, its next write ends it.
+    /// Relays until the shell, which must be running, closes its end. After a failure here, the shell's next write terminates it.
     func run() throws(ExitFailure) {
         close(input)
         defer { close(output) }

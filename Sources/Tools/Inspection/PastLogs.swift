@@ -4,15 +4,15 @@ import DecreePaxos
 import DecreeSQLite
 import DecreeStorage
 
-/// The logs of a continuous backup or of a node's directory, each with a table to replay it on. A node's count as one generation.
+/// The logs of a continuous backup or of a node's directory, each with a table to replay it on. A node's logs count as one generation.
 package struct PastLogs {
     package let generations: [FollowedLogs.Generation]
-    /// Lines for the user, about logs that end early.
+    /// Warnings for the user about logs that end early.
     package let warnings: [String]
-    /// The caller keeps it for as long as it reads the logs.
+    /// The caller must keep this for as long as it reads the logs.
     package let hold: GenerationHold?
 
-    /// The logs have the commands since `time`, or else the named ones, if the source has them. Copies are made in `directory`.
+    /// Opens the logs that cover the commands since `time`, or else the named ones, if the source has them. Copies go into `directory`.
     package init(_ path: String, since time: UInt64?, with names: [CommandName], in directory: String) throws {
         switch try DataPath(path) {
         case .followed(let path):

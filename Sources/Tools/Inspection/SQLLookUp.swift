@@ -1,21 +1,21 @@
 /// A query that needs only the rows of one key: `SELECT … FROM view WHERE key = '…'`, perhaps with further conditions and clauses.
 ///
-/// It is no parser of SQL. In any doubt a query is no look-up, and then only takes longer.
+/// This is not a full SQL parser. If in doubt, it does not treat a query as a lookup, which only makes the query slower.
 package struct SQLLookUp {
     package let view: String
     package let key: [UInt8]
 
     private enum Token: Equatable {
-        /// A name or a keyword in lower case, or one sign.
+        /// A name or a keyword in lower case, or one punctuation character.
         case word(String)
         case text([UInt8])
-        /// A quoted name, or all between two parentheses.
+        /// A quoted name, or a parenthesized expression.
         case other
     }
 
     private static let optionsWithValue: Set<String> = ["separator", "newline", "nullvalue"]
     private static let clauses: [Token] = ["group", "order", "limit"].map(Token.word)
-    /// With these, an `AND` may not join two conditions that both have to hold.
+    /// If one of these appears, an `AND` does not necessarily join two conditions that must both hold.
     private static let ambiguous: [Token] = ["or", "between", "case"].map(Token.word)
 
     /// `arguments` are those of `sqlite3`.
@@ -55,7 +55,7 @@ package struct SQLLookUp {
         return queries.count == 1 ? queries[0] : nil
     }
 
-    /// Nil if the query has a comment, or a quote without an end.
+    /// Nil if the query has a comment, or an unterminated quote.
     private static func tokens(of query: String) -> [Token]? {
         func isInName(_ scalar: Unicode.Scalar) -> Bool {
             !scalar.isASCII || scalar.properties.isAlphabetic || "0123456789_$@:".unicodeScalars.contains(scalar)
@@ -78,7 +78,7 @@ package struct SQLLookUp {
         return tokens
     }
 
-    /// Two quotes stand for one.
+    /// Reads up to the closing quote. A doubled quote stands for one.
     private static func take(upTo quote: Unicode.Scalar, from rest: inout ArraySlice<Unicode.Scalar>) -> [UInt8]? {
         var text: [UInt8] = []
         while let next = rest.popFirst() {

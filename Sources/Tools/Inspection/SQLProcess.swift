@@ -4,11 +4,11 @@ import DecreeProcesses
 import Foundation
 import Synchronization
 
-/// The `sqlite3` process of `decree sql`. A signal must leave neither it nor the copies of tables behind: a long query holds up its node.
+/// The `sqlite3` process of `decree sql`. A signal must not leave it, or the copies of tables, behind: a long query holds up the node.
 final class SQLProcess: Sendable {
     private let identifier = Mutex<pid_t?>(nil)
 
-    /// Until `sqlite3` runs, a signal deletes `scratch` and ends this process. From then on it only ends `sqlite3`.
+    /// Before `sqlite3` starts, a signal deletes `scratch` and ends this process. Afterwards it only ends `sqlite3`.
     func watchSignals(deleting scratch: String) -> WatchedSignals {
         WatchedSignals([SIGINT, SIGTERM, SIGHUP].filter { !Self.isIgnored($0) }) { [self] number in
             identifier.withLock { (running) -> Void in
@@ -16,7 +16,7 @@ final class SQLProcess: Sendable {
                     ScratchDirectory.delete(scratch)
                     _exit(128 + number)
                 }
-                // The terminal sends Ctrl-C to the shell too, which ends only its query.
+                // The terminal also sends Ctrl-C to the shell itself, which cancels only its query.
                 if number != SIGINT { kill(process, number) }
             }
         }
@@ -24,15 +24,15 @@ final class SQLProcess: Sendable {
 
     /// Runs the shell with the user's `arguments`, unless `script` fails. Returns the exit code.
     ///
-    /// The script goes through a pipe, which needs no room on a disk. It can't go into `-cmd`: with `.bail on`, SQLite 3.52 and 3.53 exit
+    /// The script is passed through a pipe, which needs no disk space. It can't go into `-cmd`: with `.bail on`, SQLite 3.52 and 3.53 exit
     /// with 0 after the first statement there.
     func run(on database: String, after script: String, _ arguments: [String]) throws(ExitFailure) -> Int32 {
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0, fcntl(ends[1], F_SETFD, FD_CLOEXEC) == 0 else { throw OutputFile.failure("make", "a pipe for sqlite3") }
-        // After an error the shell would go on, and answer from the shards that it has got so far.
+        // Without `.bail on`, the shell would continue after an error, and answer from the shards attached so far.
         let ending: [String] = arguments.contains { ["-bail", "--bail"].contains($0) } ? [] : [".bail off"]
         let commands: [String] = [".bail on", ".read /proc/self/fd/\(ends[0])"] + ending
-        // If the parent process has had this signal ignored, the kernel drops the exit code of the shell.
+        // If this signal is ignored, as inherited from the parent process, the kernel discards the shell's exit code.
         signal(SIGCHLD, SIG_DFL)
         let relay = try OutputRelay.ifNeeded(isInteractive: Self.isInteractive(arguments))
         let process: pid_t
@@ -43,7 +43,7 @@ final class SQLProcess: Sendable {
             close(ends[1])
             throw error
         }
-        // The write fails only if the shell has ended, and the shell then says why.
+        // The write fails only if the shell has exited, and the shell then says why.
         let former: sig_t? = signal(SIGPIPE, SIG_IGN)
         try? OutputFile.write(Array(script.utf8), to: ends[1], named: "the pipe")
         signal(SIGPIPE, former)
@@ -92,7 +92,7 @@ final class SQLProcess: Sendable {
         return process
     }
 
-    /// `nohup` has to keep its effect.
+    /// Whether a signal is ignored. Such a signal is not watched, so that `nohup` still works.
     private static func isIgnored(_ number: Int32) -> Bool {
         let former: sig_t? = signal(number, SIG_IGN)
         signal(number, former)

@@ -2,7 +2,7 @@ import DecreeSQLite
 import DecreeStorage
 import Foundation
 
-/// The temporary files of `decree sql` and `decree history`. Their directory is made at its first use, so that most queries need none.
+/// The temporary files of `decree sql` and `decree history`. Their directory is created on first use, so most queries need none.
 final class SQLScratch {
     private let parent: String
     let directory: String
@@ -13,7 +13,7 @@ final class SQLScratch {
         directory = "\(parent)/decree-sql-\(UUID().uuidString.prefix(8))"
     }
 
-    /// A path for a new file. A node may have its files on the same disk, so as much again has to stay free.
+    /// A path for a new file. Requires twice `byteCount` to be free, since a node may have its files on the same disk.
     func path(forBytes byteCount: UInt64 = 0) throws(StorageError) -> String {
         if let free = StorageEnvironment.onRealFileSystem().fileSystem.freeBytes(in: parent), free / 2 < byteCount {
             throw StorageError(.full, "\(parent) needs \(byteCount >> 19 + 1) MiB free: set TMPDIR to a directory with room")

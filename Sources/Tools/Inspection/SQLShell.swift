@@ -12,7 +12,7 @@ import Foundation
 package struct SQLShell {
     private typealias Part = SQLTables.Part
 
-    /// Reading so much of the logs takes about a second.
+    /// Up to this size of the logs, `writes` is built without being requested. Reading that much takes about a second.
     private static let unaskedLedgerBytesMax: UInt64 = 32 << 20
 
     private let source: SQLSource
@@ -20,8 +20,9 @@ package struct SQLShell {
     private let isPartial: Bool
     private let since: UInt64
 
-    /// Returns the shell's exit code. `arguments` are its options and queries. With `only`, the other shards are left out. With `isPartial`,
-    /// a node may lack some, and an answer may lack writes. With `readsLogs`, `writes` is made however long that takes. It begins at `since`.
+    /// Runs the shell, and returns its exit code. `arguments` are its options and queries. With `only`, the other shards are omitted. With
+    /// `isPartial`, a node may lack shards, and an answer may lack writes. With `readsLogs`, the view `writes` is built however long that
+    /// takes. That view starts at `since`.
     package static func run(
         _ arguments: [String], on path: String, at point: RestorePoint, since: UInt64, only: [String], isPartial: Bool, readsLogs: Bool
     ) throws(ExitFailure) -> Int32 {
@@ -62,7 +63,7 @@ package struct SQLShell {
         return code
     }
 
-    /// Returns the shell's own database, if it needs a file, and the statements that make the views.
+    /// Returns the shell's own database file, if it needs one, and the statements that create the views.
     private func prepare(_ named: Set<String>?, of parts: [Part], key: [UInt8]?, readsLogs: Bool, _ scratch: SQLScratch) throws -> (
         file: String?, statements: [String]
     ) {
@@ -85,7 +86,8 @@ package struct SQLShell {
         return (file, views.statements(for: named) + views.ledgerStatements(for: named) + hint)
     }
 
-    /// Only what a query names has to be made. Nil for queries from standard input or from a file, which may name anything.
+    /// The words in the queries, so that only the views that they name are built. Nil for queries from standard input or from a file, which
+    /// may name anything.
     private static func names(in arguments: [String]) -> Set<String>? {
         guard arguments.contains(where: { $0.lowercased().contains("select ") }), !arguments.contains(where: { $0.hasPrefix(".") }) else {
             return nil
@@ -94,14 +96,14 @@ package struct SQLShell {
     }
 
     private func parts(for lookUp: SQLLookUp?, _ tables: SQLTables) throws -> [Part] {
-        // The logs of a key's former shards have writes of it, too.
+        // `writes` needs all shards, since the logs of a key's previous shards also have writes to it.
         guard let lookUp, lookUp.view != "writes" else { return try tables.all(only: only, isPartial: isPartial, key: lookUp?.key) }
         if only.isEmpty, let holder = try tables.holder(of: lookUp.key) { return holder }
         let all: [Part] = try tables.all(only: only, isPartial: isPartial, key: lookUp.key)
         let holders: [Part] = all.filter { part in
             (part.ranges ?? part.table.progress.keyTransfers.servedRanges).contains { $0.contains(lookUp.key) }
         }
-        // A view needs a table, also to find nothing.
+        // A view needs at least one table, even to return nothing.
         return holders.isEmpty ? Array(all.prefix(1)) : holders
     }
 

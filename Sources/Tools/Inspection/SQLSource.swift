@@ -10,14 +10,14 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// The tables at the path that `decree sql` has got.
+/// The tables at the path given to `decree sql`.
 struct SQLSource {
     struct Shard {
         let name: String
         let path: String
         /// Nil in a backup.
         let replica: StoredReplica?
-        /// What `backup.json` says of the file.
+        /// The file's entry in `backup.json`.
         var listing: BackupManifest.Shard?
     }
 
@@ -26,12 +26,12 @@ struct SQLSource {
     /// The directories of a node's replicas. A ledger is opened only if a query needs its shard.
     private var directories: [String] = []
     private(set) var isRunning: Bool = false
-    /// Set for a node's directory that says which shards there are.
+    /// Set for a node's directory, if it records which shards exist.
     private(set) var cluster: ClusterDescription?
 
-    /// Set if the tables were brought to an instant.
+    /// Set if the tables were restored to an instant.
     private(set) var past: PastTables?
-    /// The directory of the continuous backup's generation that has that instant.
+    /// The directory of the continuous backup's generation that contains that instant.
     private(set) var generation: String?
 
     init(_ path: String, at point: RestorePoint = .end, _ scratch: SQLScratch) throws {
@@ -84,7 +84,7 @@ struct SQLSource {
         }
     }
 
-    /// Witnesses are without keys, and so are replicas that have got nothing yet.
+    /// The shards with and without keys. Witnesses have none, and neither do replicas that have received nothing yet.
     func shards() throws -> (withKeys: [Shard], withoutKeys: [String]) {
         let removed: [String] = cluster?.removedShards.map(\.name) ?? []
         let replicas: [StoredReplica] = try directories.map { try replica(in: $0) }.filter {
@@ -93,7 +93,7 @@ struct SQLSource {
         return (backupShards + replicas.compactMap(Self.shard), replicas.filter { !$0.holdsShardData }.map(\.owner.shardName))
     }
 
-    /// The shard to which the node's map gives this key, if it is here.
+    /// The shard that owns this key according to the node's map, if it has a table here.
     func owner(of key: [UInt8]) throws -> Shard? {
         guard let name = cluster?.owners.first(where: { KeyBounds($0.keys).contains(key) })?.name,
             let directory = directories.first(where: { $0.hasSuffix("/\(name)") })
@@ -109,8 +109,8 @@ struct SQLSource {
         replica.holdsShardData ? Shard(name: replica.owner.shardName, path: replica.tablePath, replica: replica) : nil
     }
 
-    /// The cluster's shards of which these tables lack keys. The source of a split that has not finished still has those of the new shard.
-    /// Nil if no map says which shards there are.
+    /// The cluster's shards whose keys these tables do not fully cover. The source of an unfinished split still has the new shard's keys.
+    /// Nil if no map says which shards exist.
     func lacking(_ transfers: [String: KeyTransfers]) -> [String]? {
         guard let cluster else { return nil }
         let held: [KeyBounds] = KeyHolders(transfers).ranges.flatMap { (name, ranges) -> [KeyBounds] in

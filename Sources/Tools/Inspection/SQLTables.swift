@@ -7,12 +7,12 @@ import DecreeStorage
 
 /// Chooses the tables that a query of `decree sql` needs, and brings them up to date.
 struct SQLTables {
-    /// A table, and the keys for which it counts. Nil stands for all that it has.
+    /// A table, and the key ranges for which it is valid. Nil means all its keys.
     typealias Part = (table: CurrentTable, ranges: [KeyBounds]?)
 
     private let source: SQLSource
     private let scratch: SQLScratch
-    /// The shell may get queries for a long time, and a copy would not show later writes.
+    /// Whether the shell may run for a long time. A copy would not show later writes.
     private let staysOpen: Bool
     private let start: ContinuousClock.Instant = .now
 
@@ -32,7 +32,7 @@ struct SQLTables {
         return [(table, nil)]
     }
 
-    /// With `only`, the other shards are left out. With `isPartial`, a node may lack some. With `key`, only that one has to be current.
+    /// With `only`, the other shards are omitted. With `isPartial`, a node may lack shards. With `key`, only that key has to be current.
     func all(only: [String], isPartial: Bool, key: [UInt8]?) throws -> [Part] {
         let (shards, withoutKeys): ([SQLSource.Shard], [String]) = try source.shards()
         if let unknown = only.first(where: { name in !shards.contains { $0.name == name } }) {
@@ -56,12 +56,12 @@ struct SQLTables {
         }
     }
 
-    /// While keys move, two tables have their rows.
+    /// Whether keys are moving. Two tables have their rows meanwhile.
     private static func isMoving(_ transfers: KeyTransfers) -> Bool { transfers.all.contains { !$0.hasArrived && $0.stage != .finished } }
 
     private func current(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
         let tables: [CurrentTable] = try caughtUp(shards, key: key)
-        // A vote shows only in a table that has applied its whole log.
+        // A participant's vote shows only in a table that has applied its whole log.
         var voters: [CurrentTable] = key == nil ? tables : []
         let others = Set<String>(tables.flatMap(\.undecided).flatMap(\.participants).map(\.shard)).subtracting(voters.map(\.name))
         if !others.isEmpty { voters += try caughtUp(source.shards().withKeys.filter { others.contains($0.name) }, key: nil) }
@@ -79,14 +79,15 @@ struct SQLTables {
         }
         // All logs are read before the first wait, so that the waits overlap.
         let tables: [CurrentTable] = try shards.map { try CurrentTable($0, key: key, scratch: scratch) }
-        // A running node's tables are checked after the waits, which would otherwise count that time as the node's.
+        // Check a running node's tables after the waits. Otherwise the checks would use up the time that the node has to catch up.
         for table in tables where source.isRunning { try table.follow(since: start, avoidsCopy: staysOpen) }
         for table in tables { try table.checkForDamage() }
         for table in tables where !source.isRunning { try table.recover() }
         return tables
     }
 
-    /// The client is answered once all participants have prepared, before any log has the commit.
+    /// Whether any participant has committed, or all have prepared. The client is answered as soon as all have prepared, before any log has
+    /// the commit.
     private static func isCommitted(_ transaction: OpenTransaction, _ parts: [String: [OpenTransaction]]) -> Bool {
         let votes: [OpenTransaction?] = transaction.participants.map { parts[$0.shard]?.first { $0.id == transaction.id } }
         return votes.contains { $0?.state == .committed } || votes.allSatisfy { $0?.isUndecided == true }

@@ -3,17 +3,17 @@ import DecreeShardState
 import DecreeStorage
 import Foundation
 
-/// The statements that join the shards' tables for `decree sql`.
+/// The statements that combine the shards' tables for `decree sql`.
 ///
-/// SQLite looks for an unqualified name in the first attached file that has it. So each name of a table's file needs a view here, which covers
-/// all shards or fails.
+/// SQLite resolves an unqualified name to the first attached file that has it. So every name in a table's file needs a view here, which
+/// either covers all shards or fails.
 struct SQLViews {
     let parts: [SQLTables.Part]
 
     /// The views with the rows of keys.
     static let keyViews: [String] = mainViews + elementViews + [prefixView]
 
-    /// It has many rows for each key, so a copy of it is made only for a query that names it.
+    /// This view has many rows for each key, so it is copied only for a query that names it.
     private static let prefixView = "key_prefixes"
     private static let ledgerViews = ["log_entries", "log_writes", "log_reach"]
 
@@ -32,13 +32,13 @@ struct SQLViews {
         "absent_keys", "sessions", "deferred", "function_libraries", "key_transfers", "transaction_parts", "transaction_locks",
         "transaction_floor", "configurations", "replicated_settings", "digits", "refusals",
     ]
-    /// The limit of the usual builds of SQLite.
+    /// The limit on attached databases in the usual builds of SQLite.
     private static let attachedMax: Int = 10
 
     /// Whether the rows have to be copied into the shell's own database.
     var needsCopies: Bool { parts.count > Self.attachedMax }
 
-    /// `named` has the words of the queries, if these are known.
+    /// `named` has the words in the queries, if they are known.
     func statements(for named: Set<String>?) -> [String] {
         guard parts.count > 1 else { return attaching(Self.keyViews + ["guide"]) }
         let views: [String] = Self.keyViews + Self.shardViews + ["guide"]
@@ -54,7 +54,8 @@ struct SQLViews {
         return copying(copied) + omitted + refusals
     }
 
-    /// A ledger's other names would lead to the first shard alone. So with several shards, only a query that names these views gets them.
+    /// The statements for the ledgers' views. A ledger's other names would resolve to the first shard alone, so with several shards, the
+    /// ledgers are attached only for a query that names these views.
     func ledgerStatements(for named: Set<String>?) -> [String] {
         let replicas = parts.compactMap(\.table.replica)
         guard !replicas.isEmpty, 2 * parts.count <= Self.attachedMax,
@@ -64,7 +65,7 @@ struct SQLViews {
             return Self.ledgerViews.map { Self.refusal(of: $0, advice) }
         }
         do throws(StorageError) {
-            // The shell knows nothing of the entries' checksums.
+            // Read all entries here, since the shell does not verify their checksums.
             for replica in replicas { try replica.log.forEachEntryBatch { _ in } }
         } catch {
             return Self.ledgerViews.map { Self.refusal(of: $0, error.description) }
@@ -78,11 +79,11 @@ struct SQLViews {
             }
     }
 
-    /// A query of this view gets the reason in its error, as the name of a missing table.
+    /// A view that fails when queried. The error shows `reason` as the name of a missing table.
     static func refusal(of view: String, _ reason: String) -> String { "CREATE TEMP VIEW \(view) AS SELECT * FROM \(quoted(reason))" }
 
     private func attaching(_ views: [String]) -> [String] {
-        // The names of schemas have no case, and two are taken.
+        // Schema names are case-insensitive, and two are reserved.
         var taken: Set<String> = ["main", "temp"]
         let schemas: [String] = parts.map(\.table.name).enumerated().map { taken.insert($1.lowercased()).inserted ? $1 : "\($1).\($0)" }
         return zip(parts, schemas).map { attach($0.table, as: $1) }
@@ -107,7 +108,7 @@ struct SQLViews {
         attach(table.path, hasWAL: table.progress.hasWAL, as: schema)
     }
 
-    /// A file without a write-ahead log is not in use. Opening it in the usual way would leave one behind.
+    /// A file without a write-ahead log is not in use, so it is attached as immutable. Opening it normally would leave such a log behind.
     private func attach(_ file: String, hasWAL: Bool, as schema: String) -> String {
         let path = URL(fileURLWithPath: file).path.addingPercentEncoding(withAllowedCharacters: .alphanumerics.union(["/"])) ?? ""
         return "ATTACH 'file:\(path)?\(hasWAL ? "mode=ro" : "immutable=1")' AS \(Self.quoted(schema))"
@@ -118,7 +119,7 @@ struct SQLViews {
             return
                 "SELECT 'writes' AS name, 'who wrote each key and when, from the logs' AS shows UNION ALL SELECT * FROM \(Self.quoted(schema)).guide"
         }
-        // These two have such a column of their own.
+        // `state` and `freshness` already have a `shard` column.
         let shard: String =
             view == "state" || view == "freshness" || Self.elementViews.contains(view) ? "" : ", \(Self.quoted(part.table.name)) AS shard"
         return "SELECT *\(shard) FROM \(Self.quoted(schema)).\(view)" + (Self.keyViews.contains(view) ? Self.filter(part.ranges) : "")

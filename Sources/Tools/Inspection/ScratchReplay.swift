@@ -4,7 +4,7 @@ import DecreeSQLite
 import DecreeShardState
 package import DecreeStorage
 
-/// Applies logs to a temporary table, to learn what their entries have done. It shows its progress.
+/// Applies logs to a temporary table, to find out what their entries did. It prints its progress.
 package final class ScratchReplay {
     /// Writes to a temporary file are not paced, and its caches are small.
     package static let environment: StorageEnvironment = {
@@ -15,7 +15,7 @@ package final class ScratchReplay {
         return StorageEnvironment(vfs: LayeredVFS.plain, fileSystem: StorageEnvironment.onRealFileSystem().fileSystem, limits: limits)
     }()
 
-    /// The caller makes it the table that the next log continues.
+    /// The caller fills this with the table that the next log continues.
     let table: BackupTable
     private var progress = PeriodicLine()
 
@@ -31,7 +31,7 @@ package final class ScratchReplay {
         try table.rollForward(log, through: end, observer)
     }
 
-    /// The entries of `settling` cancel the writes that still wait at `end`.
+    /// Replays the log, and returns the refused commands. The entries of `settling` cancel the writes that are still waiting at `end`.
     func refusals(in log: BackupLog, through end: Slot, settling: [SlottedEntry], of shard: String) throws -> RefusedCommandTable {
         var refusals = RefusedCommandTable()
         var observer = BackupTable.ReplayObserver()

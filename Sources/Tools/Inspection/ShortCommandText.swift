@@ -1,6 +1,6 @@
 import DecreeCommands
 
-/// Shows commands within one line of limited length. The line begins with a command's name, so that it can be searched.
+/// Formats commands as one line of limited length. The line begins with a command's name, so that it can be searched.
 package enum ShortCommandText {
     private static let lengthMax = 200
 

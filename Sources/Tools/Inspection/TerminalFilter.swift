@@ -1,9 +1,9 @@
 import DecreeSharding
 
-/// Escapes the control characters in a stream of bytes, so that a terminal shows keys and values instead of obeying them.
-/// Tabs and line ends stay, since they lay out the rows.
+/// Escapes the control characters in a byte stream, so that a terminal shows keys and values instead of interpreting them. Tabs and line
+/// breaks are kept, since they lay out the rows.
 package struct TerminalFilter {
-    /// The end of the last chunk, if the next chunk may complete it to a character or a line end.
+    /// The end of the last chunk, if it may be an incomplete character or line break.
     private var pending: [UInt8] = []
 
     package init() {}

@@ -5,12 +5,12 @@ import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 
-/// The entries behind a table's file that may change what a query shows. A replica applies only what its log has, so these include all
-/// such writes that it has applied.
+/// The log entries that are not yet in a table's file, and may change what a query shows. A replica applies only what is in its log, so
+/// these include all such writes that it has applied.
 struct UnwrittenLog {
-    /// Ascending. A shared entry has an item for each of its writes.
+    /// In slot order. A shared entry has one item for each of its writes.
     private(set) var writes: [(slot: Slot, stamp: Stamp)] = []
-    /// The last slot of the log or of the table.
+    /// The last slot of the log or of the table, whichever is later.
     private(set) var end: Slot
 
     /// A backup has no `replica`. With `key`, only the writes of that key count, in any database.
@@ -42,11 +42,11 @@ struct UnwrittenLog {
         case .shared(let shared): return shared.writes.contains { $0.operation.mayChange(key) }
         case .transaction(let transaction): return transaction.writes.contains { $0.mayChange(key) }
         case .twoPhase(.prepare(let prepare)): return key == nil || prepare.transaction.writes.contains { $0.mayChange(key) }
-        // Without keys the entry only logs the time. A new leader does that before it knows whether any key has a TTL.
+        // Without keys, the entry only logs the time. A new leader does that before it knows whether any key has a TTL.
         case .removeExpired(let keys, _) where keys.isEmpty: return mayExpire
         case .removeExpired(let keys, _): return key == nil || keys.contains { Database.name(of: $0) == key }
         case .transfer, .resetClock: return true
-        // The table itself says whether a key waits for a step or a decision.
+        // The table itself records whether a key is waiting for a step or a decision.
         case .twoPhase, .step, .cancel, .changeLibraries: return key == nil
         case .procedure, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: return false
         }
@@ -54,6 +54,6 @@ struct UnwrittenLog {
 }
 
 extension WriteOperation {
-    /// `name` is a key in any database. Nil stands for all keys.
+    /// Whether this may change the key `name` in any database. Nil stands for all keys.
     func mayChange(_ name: Key?) -> Bool { name == nil || isFlush || keyUses.contains { Database.name(of: $0.key) == name } }
 }

@@ -8,7 +8,7 @@ import DecreeShardState
 package import DecreeSharding
 import DecreeStorage
 
-/// Fills the view `writes` of `decree sql`, and says on standard error what it lacks.
+/// Fills the view `writes` of `decree sql`, and reports on standard error what it lacks.
 final class WritesView {
     private static let wordBytesMax = 1_000
     private static let wordsMax = 200
@@ -18,11 +18,11 @@ final class WritesView {
     private let file: WriteHistoryDatabase
     private let key: Key?
     private let scratch: SQLScratch
-    /// Earlier commands are left out. In milliseconds since 1970.
+    /// Commands before this time are omitted. In milliseconds since 1970.
     private let since: UInt64
     private var hasFlush = false
 
-    /// With `key`, it leaves out the commands that do not name that key.
+    /// With `key`, omits the commands that do not name that key.
     init(key: Key?, since: UInt64, _ scratch: SQLScratch) throws {
         self.since = since
         path = try scratch.path()
@@ -31,7 +31,7 @@ final class WritesView {
         self.scratch = scratch
     }
 
-    /// Adds the writes that a node's tables have.
+    /// Adds the logged writes that a node's tables have applied.
     func add(_ tables: [CurrentTable]) throws {
         var starts: [(shard: String, stamp: Stamp)] = []
         for case (let table, let replica?) in zip(tables, tables.map(\.replica)) {
@@ -55,7 +55,8 @@ final class WritesView {
         warnOfFlushes()
     }
 
-    /// Adds the writes of a continuous backup, up to the instant that `rewind` has reached. Only a replay shows which were refused.
+    /// Adds the writes of a continuous backup, up to the instant that `rewind` reached. It replays the logs, since only that shows which
+    /// writes were refused.
     func add(_ logs: FollowedLogs, upTo rewind: Rewind, only: [String]) throws {
         defer { withExtendedLifetime(logs.hold) {} }
         (logs.warnings + [logs.reach]).forEach(printWarning)
@@ -66,7 +67,7 @@ final class WritesView {
             let own = logs.generations.flatMap { all in
                 all.stretches.filter { $0.shard == shard }.map { ($0, all.cluster?.nodeNames ?? [:]) }
             }
-            // Slots from before a gap may be those of another cluster.
+            // Slots from before a gap may belong to another cluster.
             let firstToCut = own.lastIndex { $0.0.repeatedUpTo == nil } ?? 0
             for (index, (stretch, names)) in own.enumerated() {
                 let end = min(stretch.log.lastSlot, Slot(index < firstToCut ? .max : rewind.cut[shard] ?? .max))

@@ -8,14 +8,14 @@ import DecreeShardState
 import DecreeSharding
 import DecreeStorage
 
-/// Finds the chosen commands in the logs, without a replay. Some of them may have been refused, or have changed nothing.
+/// Finds the commands that the user chose to undo in the logs, without a replay. Some may have been refused, or have changed nothing.
 struct ChosenCommands {
-    /// All parts of a transaction across shards have the same.
+    /// Identifies a command. All parts of a cross-shard transaction have the same ID.
     struct ID: Hashable {
         private let numbers: SIMD2<UInt64>
-        /// -1 for a transaction across shards.
+        /// -1 for a cross-shard transaction.
         private let shard: Int32
-        /// -1 for all of the entry, and -2 for some of it.
+        /// The command's position in its entry. -1 stands for the whole entry, and -2 for some part of it.
         fileprivate var position: Int32
 
         fileprivate init(_ origin: CommandOrigin, inShard shard: Int32) {
@@ -31,7 +31,7 @@ struct ChosenCommands {
         }
     }
 
-    /// A shard has begun to serve keys of another.
+    /// The event of a shard starting to serve keys from another shard.
     private struct Arrival: Hashable {
         let shard: UInt32
         let link: KeyTransfer.Link
@@ -42,25 +42,25 @@ struct ChosenCommands {
     private let mistakenKeys: KeyFilter?
     private let shardNumbers: [String: Int32]
     private var ids: Set<ID> = []
-    /// The chosen commands that the log has only as their results.
+    /// The chosen commands for which the log has only the resulting writes.
     private var results: Set<ID> = []
-    /// For each arrival in the logs, whether a replay begins before it.
+    /// For each arrival in the logs, whether the replay starts before it.
     private var arrivals: [Arrival: Bool] = [:]
     private var missingNames: Set<CommandName>
     private var hasTransactionAcrossShards = false
     private var hasPartOfBatchAcrossShards = false
     /// The shards with a chosen command, and those to which keys move.
     private(set) var shardsToReplay: Set<String> = []
-    /// The keys of the chosen commands that no table precedes.
+    /// The keys of the chosen commands that precede the oldest table, so that their former values are unknown.
     private(set) var keysWithoutPast: Set<Key> = []
-    /// Why some chosen commands can't be undone wholly.
+    /// Why some chosen commands can't be undone completely.
     private(set) var shortfalls: [String] = []
-    /// The stamps of the entries for which commands were chosen.
+    /// The range of the chosen commands' stamps.
     private(set) var times: ClosedRange<UInt64>?
-    /// How often the span has each command, whatever the other conditions are.
+    /// How often each command occurs in the time span, regardless of the other conditions.
     private(set) var countsInSpan: [String: Int] = [:]
 
-    /// `now` is the cluster's time, behind all entries of the logs.
+    /// `now` is the cluster's time, taken after all entries of the logs were written.
     init(_ choice: CommandChoice, in logs: [ShardLog], now: UInt64, meanwhile: (ShardLog, Slot) throws -> Void) throws {
         self.choice = choice
         mistakenKeys = choice.span?.keys.keysMistakenForPatterns
@@ -85,18 +85,18 @@ struct ChosenCommands {
 
     func id(of origin: CommandOrigin, in shard: String) -> ID { ID(origin, inShard: shardNumbers[shard] ?? 0) }
 
-    /// A batch that was applied at once, or whose shard has no positions, counts wholly if any of it is chosen.
+    /// Whether the command is chosen. A batch that was applied as a unit, or whose shard has no positions, is chosen if any part of it is.
     func contains(_ origin: CommandOrigin, in shard: String) -> Bool {
         let id: ID = id(of: origin, in: shard)
         return ids.contains(id) || ids.contains(id.with(position: origin.position == nil ? -2 : -1))
     }
 
-    /// The keys for which a chosen flush is undone. No log says which keys it has had, so any key may have made a span choose it.
+    /// The keys for which a chosen flush is undone. No log says which keys it deleted, so a span selects it whatever its key filter is.
     var flushedKeys: KeyFilter { choice.span?.keys ?? .all }
 
     func isResult(_ id: ID) -> Bool { results.contains(id) }
 
-    /// Whether the replay of the receiving shard begins before it has got these keys. Otherwise some of their writes are not seen.
+    /// Whether the receiving shard's replay starts before these keys arrive. Otherwise some of their writes are missed.
     func isFollowed(_ departure: KeyTransfer, from shard: String) -> Bool {
         let link: KeyTransfer.Link = if case .mergeInto = departure.link { .mergeFrom(ShardID(name: shard).rawValue) } else { .first }
         return departure.receiver.flatMap { arrivals[Arrival(shard: $0, link: link, attempt: departure.attempt)] } == true
@@ -105,7 +105,7 @@ struct ChosenCommands {
     private mutating func note(_ command: TransferCommand, in row: SlottedEntry, of log: ShardLog) {
         guard case .open(let attempt, _, _, _) = command.step else { return }
         shardsToReplay.insert(log.shard)
-        // An `open` that was sent again counts with its first entry.
+        // If an `open` was retried, its first entry counts.
         let arrival = Arrival(shard: ShardID(name: log.shard).rawValue, link: command.link, attempt: attempt)
         guard arrivals[arrival] == nil else { return }
         arrivals[arrival] = row.slot > log.first.snapshotSlot ?? Slot(.max)
@@ -140,7 +140,7 @@ struct ChosenCommands {
                     "a clock was ahead, so no log has the time of \(CommandName(shard: log.shard, row.slot, position: command.position)): choose the commands by their names in decree history"
                 )
             }
-            // The name of a whole entry also stands for the commands that only other shards have parts of.
+            // Naming a whole entry also chooses its commands that have parts only in other shards.
             origin.position = own.contains { $0.position == nil } ? nil : command.position
             let id: ID = id(of: origin, in: log.shard)
             ids.insert(id)
@@ -165,7 +165,8 @@ struct ChosenCommands {
             && span.matchesKeys(of: command)
     }
 
-    /// A shard below feature level 7 has no positions, so its part of a batch is undone whole. The other shards' parts have to be too.
+    /// A shard below feature level 7 has no positions, so its part of a batch is undone whole. This does the same for the other shards'
+    /// parts.
     private mutating func widenToWholeBatches(in logs: [ShardLog], meanwhile: (ShardLog, Slot) throws -> Void) throws {
         for log in logs {
             try log.forEachEntry(meanwhile: meanwhile) { row in
@@ -178,7 +179,8 @@ struct ChosenCommands {
         }
     }
 
-    /// Reads the logs again, since a transaction may have been chosen for its part in a later one.
+    /// Finds the chosen commands that can't be replayed. This takes a second pass, since a transaction may have been chosen for its part in
+    /// a later log.
     private mutating func findPartsWithoutPast(in logs: [ShardLog], meanwhile: (ShardLog, Slot) throws -> Void) throws {
         var lackingShards: [TransactionID: Set<String>] = [:]
         for log in logs {

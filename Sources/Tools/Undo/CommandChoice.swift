@@ -9,14 +9,14 @@ package enum CommandChoice {
     case names([CommandName])
     case span(Span)
 
-    /// The commands of a time that meet all conditions. An empty list is no condition.
+    /// The commands in a time range that meet all conditions. An empty list matches everything.
     package struct Span {
-        /// What `commandNames` calls the transactions of an undo.
+        /// The name in `commandNames` for an undo's own transactions.
         static let undoName = "UNDO"
-        /// What it calls the commands of which the log has only the results. Their `DEL` and `SET` are not what a client has sent.
+        /// The name for commands of which the log has only the results. Their `DEL` and `SET` are not what a client sent.
         static let resultName = "EVAL"
 
-        /// By the stamps of the entries, in milliseconds since 1970.
+        /// Compared with the entries' stamps. In milliseconds since 1970.
         let times: ClosedRange<UInt64>
         /// A command has to write one of these.
         let keys: KeyFilter
@@ -26,7 +26,7 @@ package enum CommandChoice {
         package init(times: ClosedRange<UInt64>, keys: KeyFilter, commandNames: [String], nodes: [String]) {
             self.times = times
             self.keys = keys
-            // The log has an `UNLINK` as a `DEL`.
+            // The log records an `UNLINK` as a `DEL`.
             self.commandNames = Set(commandNames.map { $0.uppercased() }.map { $0 == "UNLINK" ? "DEL" : $0 })
             self.nodes = Set(nodes)
         }

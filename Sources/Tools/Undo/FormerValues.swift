@@ -1,11 +1,11 @@
 import DecreeImport
 import DecreeRows
 
-/// For each key that the chosen commands have changed: its value before the first of them, and whether another command has written it since.
-/// It learns of a key's changes in their order.
+/// For each key that the chosen commands changed: its value before the first of them, and whether another command has written it since. A
+/// key's changes must be reported in order.
 final class FormerValues {
     struct Value {
-        /// Its place in the spool. Nil if the key did not exist.
+        /// The value's offset in the spool. Nil if the key did not exist.
         fileprivate let offset: UInt64?
         fileprivate let hasTTL: Bool
         fileprivate var isWrittenSince = false
@@ -29,7 +29,7 @@ final class FormerValues {
         try values[key]?.offset.flatMap { try spool.value(of: key, at: $0, now: now) }
     }
 
-    /// The value counts only once it is passed to `add`.
+    /// Writes the key's current value to the spool. It is recorded as the former value only once it is passed to `add`.
     func save(_ key: Key, in rows: any ReadableRows) throws -> Value {
         let saved = try spool.add(key, in: rows)
         return Value(offset: saved?.offset, hasTTL: saved?.hasTTL ?? false)
@@ -39,7 +39,7 @@ final class FormerValues {
 
     func markAsWritten(_ key: Key) { values[key]?.isWrittenSince = true }
 
-    /// With `onlyWithTTL`, it leaves out the keys whose former value never expires. Returns whether it has marked any further key.
+    /// Marks the affected keys, and returns whether any was newly marked. With `onlyWithTTL`, skips keys whose former value never expires.
     @discardableResult func markAsWritten(onlyWithTTL: Bool = false, where isAffected: (Key) -> Bool) -> Bool {
         let keys: [Key] = values.compactMap { !$1.isWrittenSince && ($1.hasTTL || !onlyWithTTL) && isAffected($0) ? $0 : nil }
         keys.forEach(markAsWritten)

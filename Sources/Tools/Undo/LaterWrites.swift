@@ -7,14 +7,14 @@ import DecreeRows
 import DecreeShardState
 import DecreeStorage
 
-/// Tells which keys the cluster may have written since the replay has ended. It reads the cluster's log, and applies nothing. So a command
-/// counts if it names the key, even if it is refused.
+/// Finds the keys that the cluster may have written since the replay ended. It reads the cluster's log without applying it, so a command
+/// counts if it names the key, even if it was refused.
 final class LaterWrites {
     private struct Shard {
-        /// As of the end of the replay.
+        /// The shard's key transfers as of the end of the replay.
         let transfers: KeyTransfers
         var readUpTo: Slot
-        /// The databases that it has flushed. Nil stands for all.
+        /// The databases flushed since. A nil element stands for all databases.
         var flushed: Set<Database?> = []
         var hasHandedKeysOver = false
     }
@@ -24,7 +24,7 @@ final class LaterWrites {
     private let toolKeys: ToolKeys
     private var shards: [String: Shard] = [:]
     private var writtenKeys: Set<Key> = []
-    /// The stamps of this undo's own entries, as far as they have been read.
+    /// The range of the stamps of this undo's own entries that were read so far.
     private(set) var ownTimes: ClosedRange<UInt64>?
 
     init(_ tails: LogTails, _ former: FormerValues, _ toolKeys: ToolKeys) {
@@ -37,7 +37,7 @@ final class LaterWrites {
         shards[shard] = Shard(transfers: transfers, readUpTo: slot)
     }
 
-    /// Reads all that the shards of these keys have chosen before the call.
+    /// Reads every entry that these keys' shards chose before the call.
     func catchUp(for keys: [Key]) throws {
         try tails.keepUp()
         for (name, shard) in shards where keys.contains(where: shard.transfers.serves) {
@@ -57,7 +57,7 @@ final class LaterWrites {
             || shards.values.contains { !$0.flushed.isDisjoint(with: [nil, Database(of: key)]) && $0.transfers.serves(key) }
     }
 
-    /// Whether the key's writes may be in a log that is not read.
+    /// Whether the key's writes may be in a log that is not being read.
     func mayHaveMissed(_ key: Key) -> Bool {
         !shards.contains { !$1.hasHandedKeysOver && $1.transfers.serves(key) && tails.log(of: $0) != nil }
     }

@@ -1,8 +1,8 @@
 import DecreePaxos
 import DecreeStorage
 
-/// Tells when the entries of one log may have been written, in milliseconds since 1970. That is an entry's stamp, unless a leader's clock
-/// was ahead: stamps never decrease, so they then stand still until the other clocks have caught up.
+/// Computes when the entries of one log may have been written, in milliseconds since 1970. That is an entry's stamp, unless a leader's
+/// clock was ahead: stamps never decrease, so they then stand still until the other clocks catch up.
 struct PossibleTimes {
     private let backups: [EntryWriteTimes]
     private let now: UInt64
@@ -13,7 +13,7 @@ struct PossibleTimes {
         self.now = now
     }
 
-    /// The entries come in the order of their slots.
+    /// The possible times of `row`. Pass the entries in slot order.
     mutating func next(_ row: SlottedEntry) -> ClosedRange<UInt64> {
         let stamp: UInt64 = row.entry.stamp.rawValue
         if let correction = backups.lazy.compactMap({ $0.stampCorrection(of: row.slot) }).first {

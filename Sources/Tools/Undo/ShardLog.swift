@@ -4,12 +4,12 @@ import DecreePaxos
 import DecreeSharding
 import DecreeStorage
 
-/// One shard's log without a gap: through the generations of a backup, and then the entries that only the cluster has.
+/// One shard's log without a gap: the generations of a backup, followed by the entries that only the cluster has.
 struct ShardLog {
-    /// The entries behind `start`, up to `end`. The log of a running cluster grows beyond that.
+    /// The entries after `start`, up to `end`. The log of a running cluster grows beyond that.
     typealias Part = (log: BackupLog, start: Slot, end: Slot)
 
-    /// It has the table that the log continues.
+    /// The first stretch, which has the table that the log continues.
     let first: LogStretch
     private(set) var parts: [Part]
     let nodeNames: [NodeID: String]
@@ -17,7 +17,7 @@ struct ShardLog {
     var shard: String { first.shard }
     var end: Slot { parts[parts.count - 1].end }
 
-    /// Returns a list for each time between two gaps, oldest first. Keys only move to the later shards of a list.
+    /// Returns the shards' logs for each period between gaps, oldest first. Within a period, keys move only to shards later in the list.
     static func periods(in past: PastLogs, _ tails: LogTails) -> [[ShardLog]] {
         var periods: [[FollowedLogs.Generation]] = []
         for generation in past.generations { periods.append(((generation.isContinuation ? periods.popLast() : nil) ?? []) + [generation]) }
@@ -41,7 +41,7 @@ struct ShardLog {
         return logs.sorted { (order.firstIndex(of: $0.shard) ?? -1, $0.shard) < (order.firstIndex(of: $1.shard) ?? -1, $1.shard) }
     }
 
-    /// `meanwhile` gets the last slot so far, after each few megabytes.
+    /// Every few megabytes, `meanwhile` is called with the last slot read.
     func forEachEntry(meanwhile: (ShardLog, Slot) throws -> Void, _ body: (SlottedEntry) throws -> Void) throws {
         for part in parts {
             var reached: Slot = part.start

@@ -9,20 +9,21 @@ import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 
-/// Replays one shard's log, and notes in `FormerValues` what its writes do.
+/// Replays one shard's log, and records the effects of its writes in `FormerValues`.
 final class ShardReplay: WriteObserver {
-    /// What is known of a write before it has changed anything. It may yet be refused.
+    /// What is known of a write before it has changed anything. It may still be refused.
     private struct BegunWrite {
         let isChosen: Bool
-        /// For a chosen write, the keys that it may be the first to change.
+        /// For a chosen write, the previous values of the keys that it may be the first to change.
         var values: [Key: FormerValues.Value] = [:]
         /// For a chosen flush, the keys that it is about to delete.
         var flushedKeys: [Key] = []
-        /// Whether a step has had an effect, or could have had one.
+        /// Whether one of the write's steps already had an effect, or could have had one.
         var isReported = false
     }
 
-    /// The reply of these commands tells their client if they have found nothing to do. Workers send them to an empty queue all the time.
+    /// Commands whose reply tells the client that they found nothing to do, so they count as writes only if they change a key. Workers send
+    /// them to empty queues all the time.
     private static let takingCommands: Set<String> = [
         "LPOP", "RPOP", "LMPOP", "LMOVE", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "SPOP", "SMOVE", "XREADGROUP", "XCLAIM", "XAUTOCLAIM",
     ]
@@ -34,10 +35,10 @@ final class ShardReplay: WriteObserver {
     private let former: FormerValues
     private let onChosenChange: (TracedWrite) throws -> Void
     private var begunWrites: [Slot: BegunWrite] = [:]
-    /// A callback of the table can only throw the table's kind of error.
+    /// The first error of a callback. It is kept here, since the table's callbacks can only throw the table's error type.
     private var failure: (any Error)?
 
-    /// `table` is what the shard's log continues.
+    /// `table` is the table that the shard's log continues.
     init(
         of shard: String, on table: BackupTable, _ chosen: ChosenCommands, _ former: FormerValues,
         onChosenChange: @escaping (TracedWrite) throws -> Void
@@ -52,7 +53,7 @@ final class ShardReplay: WriteObserver {
     /// Known once `run` has returned.
     private(set) var hasUnfinishedChosenCommand = false
 
-    /// Returns which keys the shard serves in the end. `meanwhile` gets the last slot so far, after each few megabytes.
+    /// Returns which keys the shard serves at the end. Every few megabytes, `meanwhile` is called with the last slot applied.
     func run(_ log: ShardLog, meanwhile: @escaping (Slot) throws -> Void) throws -> KeyTransfers {
         var observer = BackupTable.ReplayObserver()
         observer.tracer = WriteTracer(self)
@@ -69,7 +70,7 @@ final class ShardReplay: WriteObserver {
                 ?? false
         }
         let transfers: KeyTransfers = try table.keyTransfers()
-        // A command that has not ended may yet write its keys.
+        // An unfinished command may still write its keys.
         if !deferred.isIdle { former.markAsWritten { deferred.write($0) && transfers.serves($0) } }
         return transfers
     }
@@ -109,12 +110,12 @@ final class ShardReplay: WriteObserver {
     func didWrite(_ write: TracedWrite, _ changes: TracedChanges, isLast: Bool, in transfers: KeyTransfers, rows: () -> any ReadableRows)
         throws
     {
-        // A reset moves all expiry times, and the saved ones would not follow.
+        // A clock reset shifts all expiry times, but not the saved ones.
         if case .resetClock = write.mutation {
             if isLast { former.markAsWritten(onlyWithTTL: true, where: transfers.serves) }
             return
         }
-        // A command that had begun before the log is not chosen.
+        // A command that started before the log begins is never chosen.
         var begun: BegunWrite = begunWrites.removeValue(forKey: write.runsAt) ?? BegunWrite(isChosen: false)
         defer { if !isLast { begunWrites[write.runsAt] = begun } }
         guard begun.isChosen else {
@@ -122,7 +123,7 @@ final class ShardReplay: WriteObserver {
             if !former.isEmpty, !write.isRefused, !exchange(&begun.isReported, with: true) { markKeys(of: write, transfers) }
             return
         }
-        // A flush that goes in steps hides its keys at once, so they may be written again before it gets to them.
+        // A multi-step flush hides its keys immediately, so they may be written again before it reaches them.
         let hasFlushed: Bool = changes.removesAllKeys || !isLast && write.mutation.transaction == nil
         let keys: [Key] = changes.keys + (hasFlushed ? exchange(&begun.flushedKeys, with: []) : [])
         var hasChanged = false
@@ -131,7 +132,7 @@ final class ShardReplay: WriteObserver {
                 hasChanged = hasChanged || former.contains(key)
                 continue
             }
-            // To remove the row of an expired key changes nothing.
+            // Removing the row of an expired key changes nothing.
             if value.isAbsent, isLast, try rows().state(of: key) == nil { continue }
             former.add(value, of: key)
             hasChanged = true
@@ -139,7 +140,7 @@ final class ShardReplay: WriteObserver {
         if hasChanged, !exchange(&begun.isReported, with: true) { try keepingFailure { try onChosenChange(write) } }
     }
 
-    /// A write counts also where it has found its effect there already: a second `DEL` of a key promises that the key is gone.
+    /// Marks the keys of a write even if it changed nothing: a second `DEL` of a key still promises that the key is gone.
     private func markKeys(of write: TracedWrite, _ transfers: KeyTransfers) {
         for operation in write.operations {
             if let flush = operation as? Flush {

@@ -6,12 +6,12 @@ import DecreeInspection
 import DecreeRows
 import DecreeSharding
 
-/// `decree undo`: gives each key that the chosen commands have changed its value from just before (docs/internals/backups.md, "Undo").
+/// `decree undo`: restores each key that the chosen commands changed to its value from just before (docs/internals/backups.md, "Undo").
 ///
-/// It keeps no state. A key that has its former value needs nothing, so a run can be repeated.
+/// It keeps no state. A key that already has its former value is skipped, so a run can be repeated.
 package struct Undo {
     package struct Options {
-        /// Otherwise it only shows its plan.
+        /// Without this, the undo only shows its plan.
         package var isConfirmed = false
         package var overwritesConflicts = false
         package var isJSON = false
@@ -25,7 +25,7 @@ package struct Undo {
     private let report: UndoReport
     private let toolKeys: ToolKeys
     private let past: UndoReplay
-    /// Ascending, so that neighbours are of one shard.
+    /// Sorted, so that adjacent keys belong to the same shard.
     private let keys: [Key]
     /// One for each key.
     private var actions: [UndoAction] = []
@@ -95,7 +95,7 @@ package struct Undo {
         report.note("the span also has scripts, or commands such as RENAME across shards: only --command \(results) chooses those")
     }
 
-    /// A line about the conflicts that may never have been written.
+    /// A note about keys that count as conflicts only because their last writes are unknown.
     private func missedKeys(_ tails: LogTails) -> String? {
         let count: Int = zip(keys, actions).count { $1 == .conflict && past.later.mayHaveMissed($0) }
         guard count > 0 else { return nil }
@@ -132,7 +132,8 @@ package struct Undo {
         )
     }
 
-    /// A span that is given by an age, or has no end, would have other commands in the next run.
+    /// The options that select exactly the same commands again. A span that is relative, or has no end, would select others in the next
+    /// run.
     private var exactSpan: String {
         guard let span = choice.span, let times = past.chosenTimes else { return "" }
         let exact: ClosedRange<UInt64> = times.clamped(to: span.times)

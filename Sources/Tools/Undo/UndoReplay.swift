@@ -17,7 +17,7 @@ struct UndoReplay {
     let chosenTimes: ClosedRange<UInt64>?
     /// Why the source may lack chosen commands, or parts of them.
     private(set) var shortfalls: [String]
-    /// Whether some keys count as written only since the logs lack a part of their past.
+    /// Whether some keys count as written only because the logs lack a part of their history.
     private(set) var hasBlindSpot = false
 
     init(
@@ -42,7 +42,7 @@ struct UndoReplay {
         shortfalls = try past.warnings + chosen.shortfalls + (choice.span.map { try Self.gaps(in: $0.times, past, tails) } ?? [])
         let table = BackupTable(path: "\(directory)/table.sqlite", environment: ScratchReplay.environment)
         for (index, logs) in periods.enumerated() {
-            // In a gap of the logs, any key may have been written.
+            // During a gap in the logs, any key may have been written.
             if former.markAsWritten(where: { _ in true }) { hasBlindSpot = true }
             for log in logs where chosen.shardsToReplay.contains(log.shard) && log.first.snapshotSlot != nil {
                 try tails.keepUp(during: { [copy = log.first.copySnapshot] in try copy(table) })
@@ -66,7 +66,7 @@ struct UndoReplay {
         }
     }
 
-    /// Says which times of the span the logs lack.
+    /// Messages about the parts of the time span that the logs do not cover.
     private static func gaps(in times: ClosedRange<UInt64>, _ past: PastLogs, _ tails: LogTails) throws -> [String] {
         var gaps: [String] = []
         var reached: UInt64?

@@ -13,11 +13,11 @@ import Foundation
 /// What an undo does with one key.
 enum UndoAction: String, CaseIterable {
     case create, overwrite, delete
-    /// It has its former value already.
+    /// The key already has its former value.
     case keep
-    /// It was written since, or may have been, and is left alone.
+    /// The key was written since, or may have been, and is left alone.
     case conflict
-    /// The source does not have its former value.
+    /// The source does not have the key's former value.
     case unknown
 
     init(_ action: KeyPlan.Action) { self = UndoAction(rawValue: action.rawValue) ?? .keep }
@@ -25,8 +25,8 @@ enum UndoAction: String, CaseIterable {
     var changesKey: Bool { self == .create || self == .overwrite || self == .delete }
 }
 
-/// Prints the commands of an undo as they are found, and then its keys. With `--json` it also writes one document with all of them
-/// (docs/history.md, "JSON"), and the lines for people go to standard error.
+/// Prints the commands of an undo as they are found, and then its keys. With `--json` it also writes all of them as one document
+/// (docs/history.md, "JSON"), and the readable text goes to standard error.
 final class UndoReport {
     private struct Command: Encodable {
         let time: String
@@ -53,7 +53,7 @@ final class UndoReport {
     private var countsByName: [String: Int] = [:]
     private var transactionCount = 0
     private var notes: [String] = []
-    /// The stamps of the commands, in milliseconds since 1970. Nil if there is none.
+    /// The range of the commands' stamps, in milliseconds since 1970. Nil if there are no commands.
     private var times: ClosedRange<UInt64>?
 
     init(isJSON: Bool) {
@@ -62,7 +62,7 @@ final class UndoReport {
         if isJSON { StandardOutput.reserveForData() }
     }
 
-    /// A transaction across shards comes once for each of its writes.
+    /// Reports a write. For a cross-shard transaction, this is called once for each of its writes.
     func add(_ write: TracedWrite, _ id: ChosenCommands.ID, isResult: Bool, in shard: String, from node: String?) throws {
         let stamp: UInt64 = write.origin.stamp.rawValue
         let all: [LoggedCommand] = write.mutation.loggedCommands
@@ -83,7 +83,7 @@ final class UndoReport {
         try addItem(command)
     }
 
-    /// Such as `12 DEL, 1 SET`, with the commonest first.
+    /// Such as `12 DEL, 1 SET`, with the most frequent first.
     static func text(of counts: [String: Int]) -> String {
         counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { "\($1) \($0)" }.joined(separator: ", ")
     }
@@ -98,7 +98,7 @@ final class UndoReport {
         )
     }
 
-    /// `keys` are in their order.
+    /// `keys` must be sorted.
     func printPlan(_ keys: [Key], _ actions: [UndoAction]) {
         var counts: [String] = []
         for action in UndoAction.allCases {

@@ -7,8 +7,8 @@ import Glibc
 
 /// A temporary file of values. Only one chunk of a value is in memory at a time.
 ///
-/// A value is a series of records, each a length u32 and its bytes. The first has the kind and the expiry, the others a chunk each, and the last
-/// is empty.
+/// A value is a series of records, each a u32 length followed by its bytes. The first holds the kind and the expiry, each further one holds
+/// a chunk, and the last is empty.
 final class ValueSpool {
     private enum Tag: UInt8 { case string, hash, set, sortedSet, list, entries, streamEnd }
 
@@ -30,7 +30,7 @@ final class ValueSpool {
 
     deinit { close(descriptor) }
 
-    /// Returns where the key's value is, and whether any part of it expires. Nil if the key does not exist.
+    /// Appends the key's value. Returns its offset, and whether any part of it expires. Nil if the key does not exist.
     func add(_ key: Key, in rows: any ReadableRows) throws -> (offset: UInt64, hasTTL: Bool)? {
         guard let row = try rows.found(at: key, reading: .max) else { return nil }
         let offset: UInt64 = writtenCount + UInt64(buffer.count)

@@ -3,7 +3,7 @@ import DecreeStatus
 
 /// The status as a table, with a row for each shard, a column for each datacenter, and a star at each leader.
 extension ClusterStatus {
-    /// More shards are only counted, unless `listsAll`.
+    /// With more shards than this, the table shows only counts, unless `listsAll`.
     private static let listedMax: Int = 24
 
     package func table(listsAll: Bool = false) -> String {
@@ -36,7 +36,7 @@ extension ClusterStatus {
         return joined(causes) + table.text() + joined(lines + withMap.disputes + unreachable + withMap.olderCopies)
     }
 
-    /// The replicas whose directories are older copies, with what to do. Many of one node share a line.
+    /// A line of advice for each replica whose directory is an older copy. If a node has many, they share one line.
     private var olderCopies: [String] {
         nodes.flatMap { node -> [String] in
             let all: [(name: String, advice: String)] = (node.status?.shards ?? []).compactMap { shard in
@@ -70,7 +70,7 @@ extension ClusterStatus {
 
     private func hasReplica(of shard: String) -> Bool { nodes.contains { replica(of: shard, on: $0.name)?.hasReplica == true } }
 
-    /// What the shards wait for before they use the newest feature level. Nil if they use it.
+    /// What the shards are waiting for before they use the newest feature level. Nil if they already use it.
     private var upgrade: String? {
         let answers = nodes.compactMap(\.status)
         guard let newest = answers.max(by: { $0.supportedLevel < $1.supportedLevel }) else { return nil }
@@ -80,7 +80,7 @@ extension ClusterStatus {
             return "half upgraded: \(names) still to come; what is new in \(newest.version) is used once every node has it"
         }
         guard shardNames.contains(where: { hasReplica(of: $0) && level(of: $0) < newest.supportedLevel }) else { return nil }
-        // A new cluster begins at a low feature level too, and the status can't tell it from an upgraded one.
+        // A new cluster also starts at a low feature level, and the status can't distinguish it from an upgraded one.
         return "shards use all features of \(newest.version) once every node has answered their leaders"
     }
 }

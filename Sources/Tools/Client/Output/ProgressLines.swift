@@ -3,7 +3,7 @@ package struct ProgressLines {
     package let output: (String) -> Void
     /// The last line of each shard.
     package var lines: [String: String] = [:]
-    /// How many attempts in a row each shard's step has failed.
+    /// How many times in a row each shard's step has failed.
     private var failureCounts: [String: Int] = [:]
 
     private static let quietFailuresMax = 4
@@ -15,7 +15,7 @@ package struct ProgressLines {
         if lines.updateValue(line, forKey: shard) != line { output("\(shard): \(line)") }
     }
 
-    /// Reports a step that will be tried again. Nodes refuse most steps for a moment, so only a failure that lasts is printed.
+    /// Reports a step that will be retried. Nodes briefly refuse most steps, so only a persistent failure is printed.
     package mutating func report(_ error: QueryError, from node: String, of shard: String) {
         let count = failureCounts[shard, default: 0] + 1
         if count > Self.quietFailuresMax || error.code == .noperm { report(error.waitingLine(for: node), of: shard) }

@@ -1,18 +1,18 @@
 import DecreeClusterFile
 import Foundation
 
-/// Instants as operators read and write them. The numbers are milliseconds since 1970.
+/// Formats and parses times for operators. The numbers are milliseconds since 1970.
 package enum TimeText {
     private static let wholeSeconds = Date.ISO8601FormatStyle()
     private static let months: [Substring] = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"]
 
-    /// As in a node's log.
+    /// Formats a time as in a node's log.
     package static func of(_ time: UInt64) -> String {
         Date(timeIntervalSince1970: Double(time / 1000)).formatted(wholeSeconds).dropLast() + "." + String(1000 + time % 1000).dropFirst()
             + "Z"
     }
 
-    /// ISO 8601 with a `T` or a space, what `date` prints in English, or seconds since 1970. Without a zone it is in UTC.
+    /// Parses ISO 8601 with a `T` or a space, the English output of `date`, or seconds since 1970. A time without a zone is in UTC.
     package static func parse(_ text: String) -> UInt64? {
         if let match = text.wholeMatch(of: /\s*@?([0-9]{9,11})(?:\.([0-9]+))?\s*/), let seconds = UInt64(match.1) {
             return seconds * 1000 + milliseconds(match.2)
@@ -21,7 +21,7 @@ package enum TimeText {
         return UInt64(exactly: clock.seconds - offset).map { $0 * 1000 + clock.milliseconds }
     }
 
-    /// Why `parse` refuses the text. It follows the name of an option.
+    /// Why `parse` rejects the text, worded to follow the name of an option.
     package static func problem(_ text: String) -> String {
         guard let clock = wallClock(text), ZoneText.offset(of: clock.zone, atWallClock: clock.seconds) == nil else {
             return "takes a time such as 2026-03-01T14:30:00Z, '10m ago', or what date prints in English"
@@ -29,7 +29,7 @@ package enum TimeText {
         return "can't tell which zone \(clock.zone) is: write an offset such as +0530 in its place, as date -R does"
     }
 
-    /// The milliseconds of `10m ago`, `1h30m ago` or `2 hours ago`.
+    /// Parses an age such as `10m ago`, `1h30m ago` or `2 hours ago` into milliseconds.
     package static func age(_ text: String) -> UInt64? {
         guard let span = text.lowercased().wholeMatch(of: /\s*(.+) ago\s*/)?.1 else { return nil }
         return Quantity.time(String(span), in: .milliseconds).flatMap { $0 < Int.max ? UInt64($0) : nil }
@@ -37,7 +37,7 @@ package enum TimeText {
 
     private static func milliseconds(_ fraction: Substring?) -> UInt64 { UInt64(((fraction ?? "") + "000").prefix(3)) ?? 0 }
 
-    /// The seconds are those since 1970 if the zone is UTC.
+    /// Parses a time without applying its zone: `seconds` counts from 1970 as if the zone were UTC.
     private static func wallClock(_ text: String) -> (seconds: Int, milliseconds: UInt64, zone: String)? {
         let text: String = text.trimmingCharacters(in: .whitespacesAndNewlines).uppercased()
         let form: Regex<(Substring, Substring, Substring, Substring?, Substring?, Substring)> =
@@ -50,7 +50,8 @@ package enum TimeText {
         return (Int(date.timeIntervalSince1970), milliseconds(match.4), String(match.5))
     }
 
-    /// The order of the words depends on the locale. The weekday is ignored, as by `date -d`: people edit the day and leave it.
+    /// Converts the output of `date`, whose word order depends on the locale. Like `date -d`, it ignores the weekday, since people edit the
+    /// day and leave the weekday as it was.
     private static func isoForm(ofDateOutput text: String) -> String? {
         var words: [Substring] = text.split { $0.isWhitespace || $0 == "," }
         func take(_ form: Regex<Substring>) -> Substring? {

@@ -17,7 +17,7 @@ enum ZoneText {
         return minutes * (match.1 == "-" ? -60 : 60)
     }
 
-    /// Asks the C library, as `date` does. Daylight saving time may begin or end on that day, so it looks at both sides.
+    /// Asks the C library, as `date` does. Daylight saving time may begin or end on that day, so this tries a day before and a day after.
     private static func localOffset(named zone: String, near seconds: Int) -> Int? {
         tzset()
         for var instant in [seconds - 86_400, seconds + 86_400] {

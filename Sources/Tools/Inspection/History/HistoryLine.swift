@@ -10,28 +10,28 @@ struct HistoryLine {
     enum Cause: String {
         case command
         case expired
-        /// A split or a merge has brought the key into this shard.
+        /// A split or a merge moved the key into this shard.
         case moved
-        /// No change: the key is as a snapshot has it, with which the known past begins.
+        /// Not a change: the key's state in the snapshot at which the known history begins.
         case snapshot
     }
 
     let shard: String
     let slot: Slot
-    /// Nil unless its entry has several clients' commands, or those of a pipeline.
+    /// The command's position in its entry. Nil unless the entry has commands from several clients, or from a pipeline.
     var position: Int?
     /// In milliseconds since 1970.
     var time: UInt64
     /// The node to which the client was connected.
     var node: String?
     var cause: Cause
-    /// As `redis-cli` reads them. A script or a transaction has those that write the key.
+    /// The commands, in `redis-cli` syntax. For a script or a transaction, only those that write the key.
     var commands: [String] = []
-    /// Nil if it can't be known.
+    /// The value after the change. Nil if it can't be determined.
     var value: KeyValue?
-    /// The entry that has carried the command out, where that is known.
+    /// The slot at which the command was applied, if known.
     var appliedAt: Slot?
-    /// The command was in the log already while an earlier change took effect. `--before` it may then not be exact.
+    /// Whether the command was already in the log when an earlier change took effect. A restore `--before` it may then be inexact.
     var hasWaited = false
 
     var name: CommandName { CommandName(shard: shard, slot, position: position) }
@@ -53,7 +53,7 @@ extension HistoryLine {
 }
 
 extension WriteOperation {
-    /// `key` is as it is stored.
+    /// Whether this writes `key`, which is in its stored form.
     func writes(_ key: Key) -> Bool {
         guard isFlush else { return writtenKeys.contains(key) }
         return (self as? Flush)?.database.map { $0 == Database(of: key) } ?? true

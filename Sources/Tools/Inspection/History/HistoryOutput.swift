@@ -3,25 +3,26 @@ import DecreePaxos
 import DecreeRows
 import Foundation
 
-/// Prints a key's changes as they are found. It joins the writes of one transaction, and leaves out those that find no key and leave none.
+/// Prints a key's changes as they are found. It merges the writes of one transaction, and omits those before and after which the key is
+/// absent.
 final class HistoryOutput {
     private static let bufferBytes = 32 << 10
 
-    /// Sentences on how far the history reaches, and on what it lacks.
+    /// Notes on how far back the history reaches, and on what it lacks.
     var notes: [String] = []
-    /// Whether changes are missing that the logs should have. Where the logs begin does not count.
+    /// Whether changes that the logs should contain are missing. Changes before the start of the logs do not count.
     private(set) var hasGaps = false
     private var format: any HistoryFormat
     private var buffer: Bytes = []
-    /// Further writes of the same entry may follow it.
+    /// The pending line. Further writes of the same entry may still be merged into it.
     private var open: HistoryLine?
     /// Whether the key is known not to have existed before `open`.
     private var wasAbsent = false
-    /// Where the last command before `open` has taken effect.
+    /// Where the last command before `open` took effect.
     private var lastEffect: (shard: String, slot: Slot)?
     private var lastCommand: (slot: Slot, hasWaited: Bool)?
 
-    /// Earlier changes are left out. In milliseconds since 1970.
+    /// Changes before this time are omitted. In milliseconds since 1970.
     private let since: UInt64
 
     init(_ format: any HistoryFormat, since: UInt64) {

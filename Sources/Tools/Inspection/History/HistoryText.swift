@@ -5,7 +5,7 @@ import DecreePaxos
 import DecreeRows
 import DecreeSharding
 
-/// A key's history for people: a line for each change, in which long values are cut.
+/// A key's history as readable text: one line for each change, with long values truncated.
 struct HistoryText: HistoryFormat {
     private static let elementsMax = 8
 

@@ -8,7 +8,7 @@ import DecreeShardState
 import DecreeSharding
 import DecreeStorage
 
-/// `decree history`: follows a key through the shards that have had it, in a node's logs or in those of a continuous backup.
+/// `decree history`: follows a key through the shards that owned it, in the logs of a node or of a continuous backup.
 package struct KeyHistory {
     private let key: Key
     private let output: HistoryOutput
@@ -35,7 +35,7 @@ package struct KeyHistory {
         }
     }
 
-    /// The shards that have had the key, in that order. Nil without a cluster file.
+    /// The shards that have owned the key, oldest first. Nil without a cluster file.
     private func holders(in cluster: ClusterDescription?) -> [String]? {
         guard let history = cluster?.history else { return nil }
         return (history.stretches.first { $0.keys.contains(key) }?.holders ?? []).compactMap { history[$0]?.name }
@@ -67,7 +67,7 @@ package struct KeyHistory {
         for shard in way {
             guard let table = tables.first(where: { $0.table.name == shard })?.table, let replica = table.replica else {
                 let note = "this node lacks \(shard), and so the key's changes there: ask another node, or a continuous backup"
-                // No node keeps the log of a shard that was removed.
+                // This is not a gap if the shard was removed, since no node keeps its log.
                 if source.cluster?.shards.contains(where: { $0.name == shard }) == true {
                     output.note(gaps: [note])
                 } else {

@@ -15,7 +15,7 @@ struct KeyValue {
 
     var isAbsent: Bool { if case .absent = content { true } else { false } }
 
-    /// The result of this change and of a later one.
+    /// Combines this change with a later one.
     func followed(by later: KeyValue) -> KeyValue {
         guard case .collection(_, _, let first) = content, case .collection(let kind, let count, let second) = later.content,
             !second.isWhole
@@ -25,14 +25,14 @@ struct KeyValue {
     }
 }
 
-/// An element that gets another value or score is removed and added.
+/// How a collection's elements changed. An element whose value or score changed is both removed and added.
 struct ElementChanges {
     var added: [ShownElement] = []
     var removed: [ShownElement] = []
-    /// The collection is a new one, and `added` has all of it.
+    /// Whether the collection is new, so that `added` has all its elements.
     var isWhole = false
 
-    /// Leaves out what is both added and removed. A list does that to the elements that it moves aside.
+    /// The changes without the elements that are both added and removed, as happens to those that a list shifts.
     var net: ElementChanges {
         guard !added.isEmpty, !removed.isEmpty else { return self }
         return ElementChanges(added: Self.subtract(removed, from: added), removed: Self.subtract(added, from: removed), isWhole: isWhole)
@@ -53,12 +53,12 @@ struct ValueTracker {
 
     private let key: Key
     private var collectionID: UInt64?
-    /// By their subkeys.
+    /// Keyed by subkey.
     private var elements: [Bytes: Bytes] = [:]
 
     init(_ key: Key) { self.key = key }
 
-    /// Without `changed`, all elements are compared.
+    /// Reads the key's new value. If `changed` is nil, all elements are compared.
     mutating func read(from rows: any ReadableRows, changed: [ElementChange]?) throws -> KeyValue {
         let row = try rows.found(at: key, reading: .max)
         guard case .collection(let collection)? = row?.content else {

@@ -5,17 +5,18 @@ import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 
-/// Finds a key's changes in a part of a node's log that no table precedes. The commands are known, but a value only where they alone
-/// decide it: from a `SET`, a `DEL` or a flush on, and until a command that depends on the time or on another key.
+/// Finds a key's changes in a part of a node's log that can't be replayed, since no table precedes it. The commands are known, but a value
+/// is known only where the commands alone determine it: from a `SET`, a `DEL` or a flush, until a command that depends on the time or on
+/// another key.
 struct ListedChanges {
     private typealias Item = (write: LoggedWrites.Write, isCertain: Bool)
 
-    /// Each write compares all elements.
+    /// Larger collections are not tracked, since each write compares all elements.
     private static let elementsMax: UInt64 = 1000
 
     private let key: Key
     private let table: CurrentTable
-    /// Has only the key. Nil while its value is not known.
+    /// In-memory rows that hold only the key. Nil while its value is unknown.
     private var rows: MemoryRows?
     private var tracker: ValueTracker
 
@@ -25,11 +26,11 @@ struct ListedChanges {
         tracker = ValueTracker(key)
     }
 
-    /// Returns whether all values are known.
+    /// Prints the changes up to `end`. Returns whether all values are known.
     mutating func list(_ log: BackupLog, through end: Slot, _ nodeNames: [NodeID: String], to output: HistoryOutput) throws -> Bool {
         var areAllKnown = true
         for (write, isCertain) in try items(in: log, through: end) {
-            // A known value has no TTL.
+            // A known value has no TTL, so this expiry does not affect it.
             if case .removeExpired = write.mutation, rows != nil { continue }
             var line = HistoryLine(write.mutation, of: key, in: table.name, from: write.origin, nodeNames)
             if write.isDoubtful { line.commands.append("# unless WATCH has aborted it") }
@@ -53,7 +54,7 @@ struct ListedChanges {
                 concernsKey($0.mutation) && $0.origin.slot > arrival?.origin.slot ?? .none && $0.origin.slot <= lastServed
             }
             guard let first = own.first else { return }
-            // The writes behind a lock have waited for this transaction, unless it had to wait itself.
+            // Writes logged after the lock waited for this transaction, unless the transaction had to wait itself.
             let count = items.reversed().prefix { $0.write.origin.slot > first.lockedAt ?? Slot(.max) }.count
             let waiting = items.suffix(count).map { ($0.write, false) }
             items.removeLast(count)
@@ -69,7 +70,8 @@ struct ListedChanges {
         if case .write(let write) = mutation { write.operation.writes(key) } else { mutation.keys.all.contains(key) }
     }
 
-    /// When the key came into the shard, if the log has that, and until when the shard served it. Other flushes have not met it.
+    /// When the key arrived in the shard, if the log shows that, and the last slot at which the shard served it. Flushes outside this range
+    /// did not affect the key.
     private func stay(in log: BackupLog, _ refusals: RefusedCommandTable) throws -> (arrival: LoggedWrites.Write?, last: Slot) {
         let transfers = table.progress.keyTransfers
         let links = transfers.all.filter { !$0.isFirstRange && $0.keys.contains(key) }.map(\.link)
@@ -101,7 +103,7 @@ struct ListedChanges {
         guard row?.expiresAt == nil else { return nil }
         if case .collection(let collection)? = row?.content {
             let dependsOnTime = collection.kind == .stream || collection.kind == .hash && !collection.details.isEmpty
-            // Which members a pop takes from a set depends on the release that has made the set.
+            // Which members `SPOP` removes depends on the release that created the set.
             let isDrawn = operation.redisCommand.requests.first?.first == Bytes("SPOP".utf8)
             guard !dependsOnTime, !isDrawn, collection.count <= Self.elementsMax else { return nil }
         }
@@ -109,7 +111,7 @@ struct ListedChanges {
         return try tracker.read(from: own, changed: nil)
     }
 
-    /// Whether the result is the same, whatever its keys have held.
+    /// Whether the result is independent of the keys' previous values.
     private static func replacesKeys(_ operation: any WriteOperation) -> Bool {
         switch operation {
         case let set as SetString: set.condition == .always && set.timeToLive != .unchanged

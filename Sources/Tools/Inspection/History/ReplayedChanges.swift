@@ -4,13 +4,13 @@ import DecreeRows
 import DecreeShardState
 import DecreeStorage
 
-/// Finds a key's changes in one shard by a replay of its log, on a table that the log continues.
+/// Finds a key's changes in one shard by replaying its log on a table that the log continues.
 final class ReplayedChanges {
     private let key: Key
     private let shard: String
     private let nodeNames: [NodeID: String]
     private let output: HistoryOutput
-    /// The changes up to here have been listed already.
+    /// The changes up to this slot were already listed.
     private let repeatedUpTo: Slot?
     private var tracker: ValueTracker
     private var expiresAt: UInt64?
@@ -24,15 +24,16 @@ final class ReplayedChanges {
         tracker = ValueTracker(key)
     }
 
-    /// With `commits`, this is the end of the past: long commands are finished, and those transactions across shards are committed.
+    /// Prints the changes. Pass `commits` if this log ends the history: long commands are then finished, and those cross-shard transactions
+    /// are committed.
     func list(_ log: BackupLog, in replay: ScratchReplay, snapshotTime: UInt64? = nil, committing commits: [TransactionID: [PreparedSlot]]?)
         throws
     {
         let (slot, stamp, _) = try replay.table.appliedPosition()
-        // Behind a gap, the table of a restored cluster may have a stamp from before it.
+        // After a gap, the table of a restored cluster may have a stamp from before the gap.
         let time = (output.hasBegun ? snapshotTime : nil) ?? stamp.rawValue
         var first = repeatedUpTo == nil ? HistoryLine(shard: shard, slot: slot, time: time, cause: .snapshot) : nil
-        // A shard that will get the key from another one begins empty, which says nothing of the key.
+        // A shard that will receive the key from another one starts empty, which says nothing about the key.
         if slot == .none, output.hasBegun { first = nil }
         var observer = BackupTable.ReplayObserver()
         observer.tracer = KeyChangeTracer(key) { [self] change, rows in
@@ -46,7 +47,7 @@ final class ReplayedChanges {
         guard let commits, try StoredTable(path: replay.table.path).mayHaveUnfinishedWrite(key) else { return }
         try replay.table.settleAllButUndecidedTransactions(committing: commits, observer)
         guard try StoredTable(path: replay.table.path).mayHaveUnfinishedWrite(key) else { return }
-        // Any log of a busy key ends like that, so it is no gap.
+        // Any log of a busy key ends like this, so it does not count as a gap.
         output.notes.append("a transaction across shards holds the key where the log of \(shard) ends: its change is not listed")
     }
 
@@ -55,7 +56,7 @@ final class ReplayedChanges {
         var line = HistoryLine(change.mutation, of: key, in: shard, from: change.origin, nodeNames)
         line.value = value
         line.appliedAt = change.appliedAt
-        // The key was gone from its time on, whichever entry removes the row. A reset of the clock moves that time.
+        // The key was gone from its expiry time on, whichever entry removes the row. A clock reset moves that time.
         if let expiresAt, expiresAt <= change.timeMilliseconds, value.expiresAt ?? .max > change.timeMilliseconds {
             try output.add(HistoryLine(shard: shard, slot: line.slot, time: min(expiresAt, line.time), cause: .expired, value: KeyValue()))
         }
