@@ -1,7 +1,7 @@
 /// The reason why a measurement is not possible, in one line.
 package struct BenchFailure: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
-    /// Whether the request itself is at fault, and not the servers.
+    /// Whether the user's options are at fault, and not the servers.
     package let isUsage: Bool
     /// Whether another attempt would fail in the same way.
     var isPermanent = false
@@ -14,7 +14,7 @@ package struct BenchFailure: Error, Hashable, Sendable, CustomStringConvertible 
     static func usage(_ description: String) -> BenchFailure { BenchFailure(description, isUsage: true) }
 }
 
-/// Refuses an option's value.
+/// Throws a usage error with `text` unless `condition` holds.
 func require(_ condition: Bool, _ text: String) throws(BenchFailure) {
     if !condition { throw .usage(text) }
 }

@@ -1,9 +1,9 @@
 import ArgumentParser
 import DecreeClusterFile
 
-/// Converts the benchmarks' times. They are written as in the cluster file, or as a plain number of the option's own unit.
+/// Parses the benchmarks' time options. A time is written as in the cluster file, or as a plain number in the option's own unit.
 package enum TimeOption {
-    /// `Clock` adds several such times, and counts their nanoseconds in 64 bits.
+    /// The upper limit for a time. `Clock` adds several such times, and counts their nanoseconds in 64 bits.
     private static let daysMax: Double = 36_500
 
     package static func seconds(_ text: String) throws -> Double { try time(text, in: .seconds) }

@@ -86,7 +86,7 @@ package struct Comparison: ParsableArguments {
         throws
     {
         let clusters: [Cluster] = try filledClusters(for: workloads, drivers, on: testbed)
-        // The systems share a device, which would count the late writes of one for the load of the next.
+        // The systems share a device, so one system's deferred writes would be charged to the next system's load.
         let sharesDevice: Bool = clusters.count > 1 && clusters[0].device != nil
         if sharesDevice { for cluster in clusters { cluster.waitForDeferredWrites() } }
         for round in 1...rounds {
@@ -104,7 +104,7 @@ package struct Comparison: ParsableArguments {
         }
     }
 
-    /// Fills all systems at once, since one that waits for its syncs leaves the processors to the others.
+    /// Starts and fills all systems concurrently, since one that waits for its syncs leaves the CPUs to the others.
     private func filledClusters(for workloads: [Workload], _ drivers: [any SystemDriver], on testbed: Testbed) throws -> [Cluster] {
         let dataset: Workload.Dataset = workloads[0].dataset
         let clusters: [Cluster] = try drivers.filter { driver in workloads.contains { $0.runs(on: driver.peer) } }.map { driver in
@@ -129,7 +129,7 @@ package struct Comparison: ParsableArguments {
             valueSize: dataset.valueSize)
         fill.command = dataset.fill
         fill.checksReplies = true
-        // A system that is short of memory may stall its writers for long.
+        // A system that is short of memory may stall its writers for a long time.
         fill.timeout = 120
         // Across shards, an MSET would be a transaction.
         if fill.peer == .redis, dataset.fill == nil, dataset.shards == 1, prefixes.count == 1 {

@@ -4,7 +4,7 @@ package struct Workload: Sendable {
     package struct Dataset: Hashable, Sendable {
         var keys: Int
         var valueSize: Int = 256
-        /// It is sent once for each key. Nil means SET.
+        /// The command that loads the data, sent once for each key. Nil means SET.
         package var fill: CommandTemplate?
         /// The number of Decree's shards that the keys are spread over. One node leads them all.
         var shards: Int = 1
@@ -17,7 +17,7 @@ package struct Workload: Sendable {
     package var command: CommandTemplate?
     package var dataset = Dataset(keys: 100_000)
     var clients: [Int] = [64]
-    /// The number of commands that a client sends at once. Nil leaves the pipeline to the comparison's options.
+    /// The number of commands that a client sends per batch. If nil, the comparison's `--pipeline` applies.
     var batch: Int?
 
     var hasValues: Bool { dataset.fill?.words.contains(.value) ?? true }
@@ -100,7 +100,7 @@ extension Workload {
     private static let ranking: CommandTemplate.Word = .sharedKey(":ranking")
     private static let fields: [CommandTemplate.Word] = (0..<10).flatMap { [.text(Array("field\($0)".utf8)), .value] }
 
-    // A fill that repeats a write adds nothing, and gets 0.
+    // If a fill retries a write that had succeeded, the write adds nothing and the reply is 0.
     private static let hashes = Dataset(
         keys: 20_000, valueSize: 32, fill: CommandTemplate(["HSET", .key("")] + fields, reply: .integer(atLeast: 0)))
     private static let sortedSet = Dataset(

@@ -21,13 +21,13 @@ package final class LoadControl: Sendable {
     func preserveKeys() { preserving.store(true, ordering: .relaxed) }
     var preservesKeys: Bool { preserving.load(ordering: .relaxed) }
 
-    /// A closed loop pauses while this many operations have succeeded.
+    /// A closed loop pauses once this many operations have succeeded, until the limit is raised.
     var completedMax: Int {
         get { limit.load(ordering: .relaxed) }
         set { limit.store(newValue, ordering: .relaxed) }
     }
 
-    /// Runs `body`, and returns the operations per second meanwhile.
+    /// Runs `body`, and returns the operations per second during it.
     func rate(during body: () throws -> Void) rethrows -> Double {
         let count = completedCount
         let seconds = try Clock.time(body)

@@ -1,8 +1,8 @@
 package import DecreeRandomness
 
-/// What each key of a checked load may hold: at least what was acknowledged last, at most what was attempted last.
+/// The range of values that each key of a checked load may hold: from its last acknowledged write to its last attempted write.
 ///
-/// After a write without a definite answer the client replaces the key with a new one. Either outcome of that write stays within the old
+/// After a write with an unknown outcome, the client replaces the key with a new one. Either outcome of that write stays within the old
 /// key's bounds.
 package struct CheckedKeys: Sendable {
     package struct Bounds: Hashable, Sendable {
@@ -42,7 +42,7 @@ package struct CheckedKeys: Sendable {
         bounds[key] = Bounds(acknowledged: number, attempted: max(number, bounds[key].attempted))
     }
 
-    /// The server refused the write, so it has not happened and will not happen.
+    /// Takes back the last attempt. The server refused the write, so it did not happen and will not happen.
     package mutating func refuse(_ key: Int) { bounds[key].attempted -= 1 }
 
     package mutating func giveUp(_ key: Int, of client: Int) {

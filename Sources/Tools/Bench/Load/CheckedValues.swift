@@ -1,6 +1,6 @@
 import DecreeRandomness
 
-/// The values of a checked load: `NUMBER:KEY:`, and a filler that follows from both. So a check knows each byte without storing any.
+/// The values of a checked load: `NUMBER:KEY:`, and a filler derived from both. A check can thus verify every byte without storing any.
 package struct CheckedValues {
     private static let fillerOffsets = 4093
 
@@ -13,7 +13,7 @@ package struct CheckedValues {
         filler = (0..<size + Self.fillerOffsets).map { _ in UInt8(33 + random.number(below: 90)) }
     }
 
-    /// The value of a key's write. A key's first write has the number 1.
+    /// The value for write `number` of `key`. A key's first write has the number 1.
     package func value(of key: Int, number: Int) -> [UInt8] {
         var value = Array("\(number):\(key):".utf8.prefix(size))
         let offset = (key * 257 + number) % Self.fillerOffsets
@@ -21,7 +21,7 @@ package struct CheckedValues {
         return value
     }
 
-    /// The number of the key's write that has these bytes. Nil if no write can have them.
+    /// The number of the write of `key` that produced these bytes. Nil if no write could have produced them.
     func number(in bytes: [UInt8], of key: Int) -> Int? {
         guard let number = Decimal.value(bytes.prefix { $0 != UInt8(ascii: ":") }), number > 0 else { return nil }
         return bytes == value(of: key, number: number) ? number : nil

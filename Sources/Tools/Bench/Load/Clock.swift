@@ -13,7 +13,7 @@ package enum Clock {
 
     package static func seconds(_ nanoseconds: UInt64) -> Double { Double(nanoseconds) / Double(second) }
 
-    /// Negative if `end` lies before `start`.
+    /// The seconds from `start` to `end`. Negative if `end` is earlier.
     static func seconds(from start: UInt64, to end: UInt64) -> Double { end >= start ? seconds(end - start) : -seconds(start - end) }
 
     /// The seconds that `body` takes.

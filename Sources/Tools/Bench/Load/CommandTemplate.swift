@@ -2,7 +2,7 @@
 package struct CommandTemplate: Hashable, Sendable {
     package enum Word: Hashable, Sendable, ExpressibleByStringLiteral {
         case text([UInt8])
-        /// The operation's key. A suffix keeps it in the same shard, and apart from keys of other types.
+        /// The operation's key plus a suffix. The result is in the same shard, but does not collide with keys of other types.
         case key(suffix: [UInt8])
         /// The first key of the load, which all operations share.
         case sharedKey(suffix: [UInt8])
@@ -32,7 +32,7 @@ package enum ExpectedReply: Hashable, Sendable {
     case value
     case integer(atLeast: Int)
     case strings(Int)
-    /// One string for each of this many keys from the operation's key on. The last keys have fewer behind them.
+    /// One string for each of this many keys, starting at the operation's key. There are fewer near the end of the key space.
     case range(Int)
 
     func matches(_ reply: Response, key: Int, _ settings: borrowing LoadSettings) -> Bool {

@@ -1,7 +1,7 @@
 import DecreeRESP
 import Glibc
 
-/// A server that answers each command with the same bytes, or as a test specifies. It serves to measure the load generator itself.
+/// A server that answers each command with the same bytes, or as a test specifies. It is used to measure the load generator itself.
 package final class EchoServer {
     /// Maps a command to its answer.
     package typealias Answer = (UnsafeBufferPointer<UInt8>) -> [UInt8]

@@ -1,6 +1,6 @@
 package import DecreeRandomness
 
-/// Which keys there are: a prefix (which decides the shard, where the server has shards) and a number, filled up with zeros.
+/// The keys of a load. Each is a prefix and a zero-padded number. On a sharded server, the prefix determines the shard.
 package struct KeySpace: Sendable {
     package enum Distribution: String, CaseIterable, Sendable, Codable {
         case uniform
@@ -60,7 +60,7 @@ package struct KeySpace: Sendable {
 
     package var count: Int { countEach * prefixes.count }
 
-    /// A key as one number below `count`.
+    /// Picks a random key, and returns its number, which is below `count`.
     package func draw(_ random: inout SplitMix64) -> Int {
         let prefix = choices.count == 1 ? 0 : Int(choices[random.number(below: choices.count)])
         return prefix * countEach + (zipfian?.draw(&random) ?? random.number(below: countEach))

@@ -26,7 +26,7 @@ package struct LatencyHistogram: Sendable {
     /// In microseconds.
     var mean: Double { sum / Double(max(1, count)) / 1000 }
 
-    /// The microseconds that this percentage of the latencies does not exceed; 0 if there are none.
+    /// The latency at this percentile, in microseconds. 0 if the histogram is empty.
     package func percentile(_ percent: Double) -> Double {
         var remaining = max(1, Int((percent / 100 * Double(count)).rounded(.up)))
         var index = 0

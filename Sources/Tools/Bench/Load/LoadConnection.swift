@@ -18,7 +18,7 @@ final class LoadConnection {
     enum BatchEnd {
         case ownReply
         case replicaWait
-        /// The reply to the prelude of a wait for replicas comes first.
+        /// Like `replicaWait`, but the reply to `ReplicaWait.prelude` arrives first.
         case prelude
     }
 
@@ -36,7 +36,7 @@ final class LoadConnection {
     var input = ByteQueue(capacity: 16_384)
     /// The operations that wait for replies, oldest first.
     var pending: Deque<Pending>
-    /// The number of pending operations that have their own reply, and wait for the end of their batch.
+    /// The number of pending operations that have received their own reply, and wait for the end of their batch.
     var answered: Int = 0
     private let pipeline: Int
     /// Outstanding replies to the greeting. They arrive before all others.

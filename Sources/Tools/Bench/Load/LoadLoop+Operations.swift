@@ -1,6 +1,6 @@
 import DequeModule
 
-/// The life cycle of an operation: issued, answered, finished.
+/// The stages of an operation: issued, answered, finished.
 extension LoadLoop {
     /// Issues operations until the connection's pipeline is full.
     func offer(_ connection: LoadConnection, _ now: UInt64) {
@@ -80,7 +80,7 @@ extension LoadLoop {
         if let failure = pending.failure {
             source.failed(operation.key, of: connection.index, isIndefinite: failure.isIndefinite)
             recorder.fail(failure.code, at: now)
-            // A fill repeats what fails, so it would never end with a command that the server does not have.
+            // A fill retries failed writes, so it would never end if the server did not support the command.
             if settings.isFill, settings.command != nil, failure.code == "ERR" || failure == .wrongReply {
                 self.failure = BenchFailure("\(settings.endpoints[connection.endpoint]) refuses the fill: \(failure.code)")
             }

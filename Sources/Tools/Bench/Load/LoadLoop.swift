@@ -16,7 +16,7 @@ package final class LoadLoop {
     var connections: [LoadConnection] = []
     var source: OperationSource
     var recorder: Recorder
-    /// Only for an open loop.
+    /// Nil in a closed loop.
     var schedule: Schedule?
     /// Connections that could take another operation of an open loop. The first has waited longest.
     private var idle: Deque<LoadConnection> = []
@@ -105,7 +105,7 @@ package final class LoadLoop {
     }
 
     private func finishIssuing(_ now: UInt64) {
-        // A fill repeats writes that fail, so it is not over while any are pending.
+        // A fill retries failed writes, so it is not over while any are pending.
         guard !(source.isExhausted && !control.isStopping && connections.contains { !$0.pending.isEmpty }) else { return }
         isIssuing = false
         recorder.cut(now)

@@ -9,7 +9,7 @@ package struct LoadResult: Encodable, Sendable {
         package var max = 0.0
     }
 
-    /// A percentage of the operations, and the time within which they were answered.
+    /// A percentile of the latencies: `percent` of the operations were answered within `microseconds`.
     package struct Quantile: Encodable, Hashable, Sendable {
         package let percent: Double
         package let microseconds: Double
@@ -64,7 +64,7 @@ package struct LoadResult: Encodable, Sendable {
     package var count: Int { operations.reduce(0) { $0 + $1.count } }
     package var errorCount: Int { errors.values.reduce(0, +) }
 
-    /// The highest value among the kinds of operations.
+    /// The highest value of `figure` across all kinds of operations.
     func latency(_ figure: (Latency) -> Double) -> Double { operations.map { figure($0.latency) }.max() ?? 0 }
 
     var latencyFigures: [Figure] {
@@ -101,7 +101,7 @@ package struct LoadOutcome: Sendable {
                 func read() throws -> [[UInt8]?] {
                     try server.values(of: batch.map(settings.keys.text), isLocal: isLocal).map { try $0.get() }
                 }
-                // The leader may just be changing.
+                // Retry, since the leader may be changing.
                 var found: [[UInt8]?]? = try? read()
                 for _ in 0..<3 where found == nil {
                     server = try Server(endpoint, settings.peer, timeout: 15)

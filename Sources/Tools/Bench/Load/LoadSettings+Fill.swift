@@ -1,5 +1,5 @@
 extension LoadSettings {
-    /// Runs the settings that `filling` has returned. After each interval it says how far the fill is, and asks `shouldStop`.
+    /// Runs a fill, with settings from `filling`. After each interval it reports the progress, and calls `shouldStop`.
     @discardableResult
     package func runFill(
         control: LoadControl = LoadControl(), say: @escaping (String) -> Void,

@@ -8,10 +8,10 @@ package struct LoadSettings: Sendable {
     package var peer: Peer = .redis
     /// Clients are distributed round-robin over the endpoints. A client whose connection fails continues with the next endpoint.
     package var endpoints: [Endpoint]
-    /// If set, all clients use the endpoint that it names.
+    /// If set, all clients use the endpoint that it reports as the primary.
     var primary: PrimaryWatch?
     package var clients = 64
-    /// How many operations each client may have pending at once.
+    /// The maximum number of pending operations per client.
     package var pipeline = 1
     /// Operations per second, however fast the server is (an open loop). If nil, each client sends its next operation after a reply (a
     /// closed loop).
@@ -19,11 +19,11 @@ package struct LoadSettings: Sendable {
     package var keys: KeySpace
     package var valueSize = 256
     package var mix: Mix = .set
-    /// If set, it replaces SET and GET. The mix still says whether it writes.
+    /// If set, this command is sent instead of SET and GET. The mix still decides whether it counts as a write.
     package var command: CommandTemplate?
     /// Whether a SET must be answered with OK, and a GET with a value of `valueSize` bytes. Replies to `command` are always checked.
     package var checksReplies: Bool = false
-    /// Whether a client sends its whole pipeline at once, and the next one after the last reply. It waits for replicas once per batch.
+    /// Whether a client sends its whole pipeline as a batch, and the next after the last reply. It waits for replicas once per batch.
     package var isBatched: Bool = false
     package var isReadOnly = false
     /// The number of replicas that each write waits for.
@@ -35,15 +35,15 @@ package struct LoadSettings: Sendable {
     package var seconds = 10.0
     /// How long an operation may take before it fails, in seconds.
     package var timeout = 10.0
-    /// The length of the interval behind each point of the plots, in seconds.
+    /// The time that each point of the plots covers, in seconds.
     package var interval = 1.0
-    /// Only one client writes each key, with ascending numbers, so that lost writes can be detected afterwards.
+    /// Whether lost writes can be detected afterwards. If so, only one client writes each key, with ascending numbers.
     package var isChecked = false
     /// What the keys of a checked load may hold at its start. Nil if they are new.
     var checkedKeys: CheckedKeys?
-    /// Visits each key once, in order.
+    /// Whether the load visits each key once, in order.
     package var isFill = false
-    /// A fill with more than one writes them with MSET. It is not checked.
+    /// How many keys a fill writes per command. With more than one it uses MSET, and is not checked.
     package var keysPerWrite = 1
     /// How long a client pauses after an error, in seconds.
     package var pause = 0.02
@@ -80,7 +80,7 @@ package struct LoadSettings: Sendable {
         settings.isReadOnly = false
         settings.waitFor = 0
         settings.rate = nil
-        // The same number of pending operations for both protocols: without a pipeline it takes more clients.
+        // Both protocols get the same number of pending operations. etcd has no pipelining, so it needs more clients.
         settings.clients = min(peer == .redis ? 16 : 256, keys.count)
         settings.pipeline = peer == .redis ? max(1, min(16, 65_536 / max(1, settings.valueSize))) : 1
         settings.isChecked = false

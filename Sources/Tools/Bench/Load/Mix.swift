@@ -1,11 +1,11 @@
 import DecreeRandomness
 
-/// What share of the operations reads.
+/// The proportion of reads and writes in a load.
 package struct Mix: Hashable, Sendable, CustomStringConvertible {
     package let description: String
     /// In percent.
     let reads: Double
-    /// Whether each operation that is no pure read first reads the key and then writes it.
+    /// Whether each write is a read-modify-write: it first reads the key and then writes it.
     let modifies: Bool
 
     package static let set = Mix("set", reads: 0)

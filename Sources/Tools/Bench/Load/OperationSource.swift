@@ -1,6 +1,6 @@
 import DecreeRandomness
 
-/// Decides what comes next, and with which bytes.
+/// Chooses a load's next operation, and encodes its request.
 struct OperationSource {
     struct Next {
         let kind: OperationKind
@@ -35,7 +35,7 @@ struct OperationSource {
         valueBytes = []
         guard checkedValues == nil else { return }
         valueBytes.reserveCapacity(settings.valueSize + Self.valueStarts)
-        // Printable, and as good as incompressible.
+        // Printable, and nearly incompressible.
         for _ in 0..<settings.valueSize + Self.valueStarts { valueBytes.append(UInt8(33 + random.number(below: 90))) }
     }
 

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Keeps asking which server is the primary, as a client of Sentinel does. It has its own thread, so that no load waits for the answer.
+/// Polls for the current primary, as a client of Sentinel does. It has its own thread, so that no load waits for the answer.
 final class PrimaryWatch: Sendable {
     private final class Answer: Sendable {
         let index = Atomic(0)

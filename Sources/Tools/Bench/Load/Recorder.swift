@@ -106,7 +106,7 @@ package struct Recorder {
             p999: histogram.percentile(99.9), max: histogram.percentile(100))
     }
 
-    /// The steps become finer towards the slowest operations, as far as there are enough operations.
+    /// The latency percentiles, in steps that get finer towards the tail. They stop where less than one operation would be left.
     private static func distribution(_ histogram: LatencyHistogram) -> [LoadResult.Quantile] {
         var quantiles: [LoadResult.Quantile] = []
         var remaining = 100.0

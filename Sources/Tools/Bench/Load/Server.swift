@@ -24,15 +24,15 @@ package struct Server {
     /// Sends a Redis command. Returns the value in its answer, if there is one.
     func ask(_ words: [String]) throws(BenchFailure) -> [UInt8]? { try ask(Reply.request(words), words[0]).get() }
 
-    /// Sends a Redis command, and returns its reply as it was sent.
+    /// Sends a Redis command, and returns the unparsed reply.
     func rawReply(to words: [String]) throws(BenchFailure) -> String {
         try exchange(Reply.request(words)) { input throws(MalformedReply) in
             try dialect.reply(in: input).map { (String(decoding: input[..<$0.end], as: UTF8.self), $0.end) }
         }
     }
 
-    /// Sends encoded Redis commands as a pipeline, and passes over their replies, which may be long and nested. Returns the integer of
-    /// the first reply, or the number of its items, and the bytes of all replies.
+    /// Sends encoded Redis commands as a pipeline, and skips over their replies, which may be long and nested. Returns the first reply's
+    /// integer value or item count, and the total size of the replies.
     func skim(_ requests: [[UInt8]]) throws(BenchFailure) -> (number: Int?, bytes: Int) {
         var missing: Int = requests.count
         var end: Int = 0
@@ -111,7 +111,7 @@ package struct Server {
         return failure
     }
 
-    /// Sends the bytes, and reads until `read` finds a complete answer. `read` returns the answer and its end.
+    /// Sends the bytes, and receives until `read` finds a complete answer. `read` returns the answer and its end offset.
     private func exchange<Answer>(
         _ bytes: [UInt8], _ read: (UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> (Answer, end: Int)?
     ) throws(BenchFailure) -> Answer {

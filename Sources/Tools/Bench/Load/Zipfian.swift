@@ -1,11 +1,11 @@
 import DecreeRandomness
 import Glibc
 
-/// Zipf-distributed numbers below `count`: few of them are drawn often. This is YCSB's method (Gray et al., "Quickly generating
+/// Zipf-distributed numbers below `count`: a few of them are drawn very often. This is YCSB's method (Gray et al., "Quickly generating
 /// billion-record synthetic databases", 1994), with YCSB's skew of 0.99.
 struct Zipfian: Sendable {
     private static let skew = 0.99
-    /// Spreads the popular numbers over the keys. This is a prime that divides no number of keys, so each rank gets a different key.
+    /// Scatters the popular ranks over the keys. It is a prime above any key count, so each rank maps to a different key.
     private static let spread = 2_305_843_009_213_693_951
 
     let count: Int

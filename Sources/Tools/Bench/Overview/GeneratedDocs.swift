@@ -1,6 +1,6 @@
 import Foundation
 
-/// The pages and plots of a checkout that an overview rewrites. In a page it replaces only what stands between the lines
+/// Writes an overview's figures into the pages and plots of a checkout. In a page it replaces only the text between the lines
 /// `<!-- measured: NAME -->` and `<!-- end -->`.
 package struct GeneratedDocs {
     package enum Block: String, CaseIterable {
@@ -43,7 +43,7 @@ package struct GeneratedDocs {
 
     private let root: String
 
-    /// Throws an error unless each block has its place and each folder can be written.
+    /// Throws an error unless the pages have the markers of every block, and every folder is writable.
     package init(root: String) throws {
         self.root = root
         _ = try pages { _ in "" }
@@ -53,7 +53,7 @@ package struct GeneratedDocs {
         }
     }
 
-    /// The parts that share a block or a plot with one of these, and are not among them.
+    /// The parts that are not in `parts`, but are needed for a block or a plot that uses one of `parts`.
     static func parts(missingFrom parts: Set<Overview.Part>) -> [Overview.Part] {
         let begun = (Block.allCases.map(\.parts) + Chart.allCases.map(\.parts)).filter { !$0.isDisjoint(with: parts) }
         return Overview.Part.allCases.filter { begun.joined().contains($0) && !parts.contains($0) }
@@ -66,12 +66,12 @@ package struct GeneratedDocs {
             { $0.parts.isSubset(of: measured) ? figures.markdown($0, measured: measured) : nil }, charts.map { ($0, figures.chart($0)) })
     }
 
-    /// Leaves the other blocks and plots as they are.
+    /// Writes only the `wan` block and its plot.
     func write(_ figures: WanFigures, machine: String) throws {
         try write({ $0 == .wan ? figures.markdown + "\n\n" + machine : nil }, [(.wan, figures.chart)])
     }
 
-    /// Writes those of the blocks `recovery` and `damage` that were measured.
+    /// Writes the blocks in `blocks`, which may be `recovery` and `damage`.
     func write(_ figures: RecoveryFigures, blocks: [Block]) throws {
         let texts: [Block: String] = [.recovery: figures.markdown, .damage: figures.damageMarkdown]
         let charts: [(Chart, BarChart)] = [(.recovery, figures.nodeChart), (.restart, figures.restartChart)]
@@ -92,7 +92,7 @@ package struct GeneratedDocs {
             var lines: [String] = text.components(separatedBy: "\n")
             for block in Block.allCases where block.page == page {
                 let opening: String = "<!-- measured: \(block.rawValue) -->"
-                // Without its end, a block would take the text up to the next block's end with it.
+                // If a block's end marker were missing, the text up to the next block's end marker would be overwritten.
                 guard let first = lines.firstIndex(of: opening), lines.lastIndex(of: opening) == first,
                     let last = lines[(first + 1)...].firstIndex(where: { $0.hasPrefix("<!--") }), lines[last] == "<!-- end -->"
                 else { throw BenchFailure.usage("\(root)/\(page) needs one line \(opening), and then a line <!-- end -->") }

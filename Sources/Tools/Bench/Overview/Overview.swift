@@ -7,7 +7,7 @@ package struct Overview: ParsableArguments {
         case writes, slowWrites = "slow-writes", loads, latency, slowLatency = "slow-latency", shards
         case machines, idle, wan, large, operations, tables, hashes, memory, recovery, largeRecovery = "large-recovery", damage, steady
 
-        /// They share the headline. The run that measures them names its machine for the whole page.
+        /// The parts that make up the headline table. The run that measures them also writes the page's description of the machine.
         static let comparisons: Set<Part> = [.writes, .slowWrites, .loads, .latency, .slowLatency, .shards]
 
         var delaysSyncs: Bool { self == .slowWrites || self == .slowLatency }
@@ -50,7 +50,7 @@ package struct Overview: ParsableArguments {
         let missing = GeneratedDocs.parts(missingFrom: Set(parts)).map(\.rawValue)
         try require(docs == nil || missing.isEmpty, "the docs also need the parts \(missing.joined(separator: " "))")
         try require(docs == nil || systems.contains("decree"), "the docs need decree among the systems")
-        // Whatever can be refused is refused before the first of many minutes.
+        // Check all options and prerequisites first, since the run takes many minutes.
         let drivers: [any SystemDriver] = try Systems.parse(["--systems"] + systems.distinct + ["--port=\(port)"]).drivers(on: testbed)
         guard docs == nil || drivers.count == systems.distinct.count else {
             throw BenchFailure("the docs would lose a system: install it, or name the others with --systems")
@@ -77,7 +77,7 @@ package struct Overview: ParsableArguments {
                 testbed.say("\(Int(Clock.seconds(Clock.now() - start))) s, \(part.rawValue): \(command)")
                 report = report.appending(try plan.run(partTestbed), as: part.rawValue, command: command)
             }
-            // A failed check must not become a published figure. Nor may it cost the figures of the other parts.
+            // Publish no figures of a part that failed a check, but still publish those of the other parts.
             if report.failures.count == failureCount { measured.insert(part) }
             try pages?.write(OverviewFigures(report, options: self, delay: delay), measured: measured)
         }
@@ -88,15 +88,15 @@ package struct Overview: ParsableArguments {
     var tableKeys: Int { keys * 40 }
     var hashKeys: Int { keys * 20 }
     var memoryKeys: Int { keys * 80 }
-    /// A quarter of the keys and values, which have 272 bytes each.
+    /// A quarter of the size of the data. A key and its value take 272 bytes.
     var memoryMiB: Int { max(128, (memoryKeys * 272 / 4) >> 20) }
     var steadySeconds: Double { 120 * seconds }
 
-    /// A quarter of the highest rate of Decree's `SET`s. It is measured now, unless the report has it.
+    /// A quarter of Decree's maximum `SET` throughput. Measures that throughput now, unless the report already has it.
     private func steadyRate(after report: FindingReport, on testbed: Testbed) throws -> Int {
         let known = report.findings.filter { $0.scenario == "writes/set" && $0.system == "Decree" }
         let line = "compare --rounds \(rounds) --systems decree --workloads set --keys \(keys) --seconds \(Text.short(seconds))"
-        // This run is no part of the report, and must not replace what has been saved.
+        // This run is not part of the report, and must not overwrite the saved results.
         var unsaved: Testbed = testbed
         unsaved.save = { _ in }
         let findings = try known.isEmpty ? plan(line, Comparison.run).run(unsaved).findings : known
@@ -107,7 +107,7 @@ package struct Overview: ParsableArguments {
         "compare --rounds \(rounds) --systems \(systems.distinct.filter { !others.contains($0) }.joined(separator: " "))"
     }
 
-    /// Nil if none of the systems takes part.
+    /// The benchmark command for `part`. Nil if none of the systems takes part in it.
     private func plan(_ part: Part, after report: FindingReport, on testbed: Testbed) throws -> Plan? {
         let compare = comparison(rounds: rounds)
         let onDisk =
@@ -128,19 +128,19 @@ package struct Overview: ParsableArguments {
             return try plan("\(compare) --workloads set --clients 1 --keys 100 --seconds \(Text.short(seconds / 8))", Comparison.run)
         case .steady where hasDecree:
             let load = "--keys \(keys) --seconds \(Text.short(steadySeconds)) --rate \(try steadyRate(after: report, on: testbed))"
-            // That rate can be more than Kvrocks sustains. Its times would then be those of a queue.
+            // That rate can be more than Kvrocks sustains. Its latencies would then only measure queueing.
             return try plan("\(comparison(without: ["kvrocks"], rounds: 1)) --workloads set \(load)", Comparison.run)
         case .tables where hasDecree: return try plan("\(onDisk) --workloads large-get large-set --keys \(tableKeys)", Comparison.run)
         case .hashes where hasDecree: return try plan("\(onDisk) --workloads large-hgetall --keys \(hashKeys)", Comparison.run)
         case .memory where hasDecree:
             return try plan("\(onDisk) --workloads large-get large-set --keys \(memoryKeys) --memory \(memoryMiB)", Comparison.run)
         case .recovery where !recovering.isEmpty:
-            // Elections wait for a random time, so they need rounds. Large data would only add a long fill to each.
+            // Election timeouts are random, so this needs several rounds. A large dataset would only add a long fill to each.
             let sizes: String = "--sizes \(keys / 5) --keys \(keys / 5)"
             return try plan("\(recovery()) --rounds \(rounds) --scenarios leader frozen all power \(sizes)", Recovery.run)
         case .largeRecovery where !recovering.isEmpty:
             let sizes: String = "--sizes \(keys * 2) --keys \(keys * 2) --missed \(keys * 2 / 5)"
-            // Filling etcd takes most of the time, so it runs only with the quicker of its timers.
+            // Filling etcd takes most of the time, so it runs only with the faster of its two timer settings.
             return try plan("\(recovery(without: "etcd")) --scenarios all power follower wiped \(sizes)", Recovery.run)
         case .damage where !recovering.isEmpty: return try plan("\(recovery()) --scenarios damage --keys \(keys * 2)", Recovery.run)
         case .shards where hasDecree:
@@ -152,7 +152,7 @@ package struct Overview: ParsableArguments {
         case .machines where hasDecree:
             return try plan("cluster --scenarios machines --keys \(keys * 2) --seconds \(Text.short(seconds))", ClusterBenchmark.run)
         case .wan where hasDecree:
-            // Few operations of its mixed load write, and their p99 needs some hundred.
+            // Few operations of the mixed load are writes, and their p99 needs several hundred samples.
             return try plan("wan --seconds \(Text.short(4 * seconds))", Wan.run)
         case .large where hasDecree:
             return try plan("cluster --scenarios large --types hash zset --sizes \(keys)", ClusterBenchmark.run)

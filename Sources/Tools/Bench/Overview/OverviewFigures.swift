@@ -5,7 +5,7 @@ package struct OverviewFigures {
     private let delay: SyncDelay
 
     private static let decree: String = "Decree"
-    /// The mark for a figure that the run does not have.
+    /// The placeholder for a figure that the run did not measure.
     private static let absent: String = "–"
     private static let eightShards: String = "shards/set-8-shards"
     private static let machines: String = "machines/machines"
@@ -43,7 +43,7 @@ package struct OverviewFigures {
         }
     }
 
-    /// `measured` has the parts of this run so far.
+    /// The Markdown of one block. `measured` has the parts that this run has finished so far.
     func markdown(_ block: GeneratedDocs.Block, measured: Set<Overview.Part>) -> String {
         let text: String =
             switch block {
@@ -68,13 +68,13 @@ package struct OverviewFigures {
 
     private func footnotes(of block: GeneratedDocs.Block) -> [String] {
         guard !block.isInReadme, block == .setup || block.parts != Overview.Part.comparisons else { return [] }
-        // Unless this run also writes the setup, that may name another machine.
+        // Name the machine, unless this run also writes the `setup` block. An older `setup` may describe another machine.
         let machine: [String] = Overview.Part.comparisons.isSubset(of: options.parts) ? [] : [report.subtitle]
         // Kills and damage cause errors on purpose.
         return machine + (block == .recovery || block == .damage ? [] : errors(in: block.parts))
     }
 
-    /// Errors lower a throughput, so the reader has to know them.
+    /// A footnote that lists the failed operations, if any. Errors lower the throughput, so the reader has to know about them.
     private func errors(in parts: Set<Overview.Part>) -> [String] {
         let failed = report.findings.filter { row in !row.errors.isEmpty && parts.contains { row.scenario.hasPrefix("\($0.rawValue)/") } }
         func name(_ finding: Finding) -> String { "\(finding.system) in `\(finding.scenario)`" }
@@ -84,7 +84,7 @@ package struct OverviewFigures {
 
     // Blocks
 
-    /// It has every load, and so also the worst.
+    /// The loads of the headline table. It lists every load, including the worst.
     private var headlineLoads: [(title: String, scenario: String)] {
         [
             ("`SET`", "writes/set"), ("`SET`, \(delay) more for each sync", "slow-writes/set"), ("`GET`", "loads/get"),
@@ -96,7 +96,7 @@ package struct OverviewFigures {
 
     private var peers: [String] { systems("writes/set").filter { $0 != Self.decree } }
 
-    /// The other systems have no shards, so Decree's eight are held against their plain `SET`.
+    /// The other systems have no shards, so Decree's `SET` on eight shards is compared with their plain `SET`.
     private func throughput(_ scenario: String, _ system: String) -> [Figure] {
         figures("throughput", scenario == Self.eightShards && system != Self.decree ? "writes/set" : scenario, system)
     }
@@ -225,7 +225,7 @@ package struct OverviewFigures {
 
     private func size(_ scenario: String) -> String { report.findings.first { $0.scenario == scenario }?.variant ?? Self.absent }
 
-    /// One for each round.
+    /// The figure called `name` from each round.
     private func figures(_ name: String, _ scenario: String, _ system: String) -> [Figure] {
         report.findings.filter { $0.scenario == scenario && $0.system == system }.figures(name)
     }

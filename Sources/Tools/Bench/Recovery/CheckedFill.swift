@@ -2,7 +2,7 @@
 enum CheckedFill {
     private static let stallSecondsMax = 60.0
 
-    /// Returns the clients' load, which continues with these keys.
+    /// Runs the fill. Returns the settings for the scenario's load, which continues with these keys.
     static func run(on cluster: Cluster, keys: Int, options: Recovery, say: @escaping (String) -> Void) throws -> LoadSettings {
         var load = cluster.driver.load(try KeySpace(count: keys))
         load.clients = min(options.clients, keys)

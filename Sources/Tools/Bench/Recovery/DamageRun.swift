@@ -38,7 +38,7 @@ final class DamageRun {
         if plan.file + 1 < min(targets.count, Self.filesMax) { nextPlan = Plan(kind: plan.kind, file: plan.file + 1) }
         let target = targets[plan.file % targets.count]
         let damage = try FileDamage(plan.kind, at: target, in: cluster.data(node), former: formerCopy)
-        // etcd changes no member until the others have been connected for 5 s. That wait is no part of a repair.
+        // etcd refuses membership changes until the other members have been connected for 5 s. That wait must not count as repair time.
         if hasPeers { Clock.sleep(options.away) }
         var figures = try restart(DamageWatch(node: node, of: cluster, load: load, keys: keys, damagedKey: key))
         cluster.stop(node)
@@ -48,12 +48,12 @@ final class DamageRun {
             let verdict = try outcome.verify(through: [cluster.driver.endpoints[try cluster.leader()]])
             figures += [Figure("acknowledged", keys.acknowledgedCount)] + verdict.figures()
         }
-        // The numbers in a file's name differ between rounds, which share a row.
+        // Mask the numbers in the file's name. They differ between rounds, but all rounds share one row of the table.
         let file = URL(fileURLWithPath: target.name).lastPathComponent.replacing(/\d[\da-f-]*/, with: "N")
         return Measurement(figures, variant: "\(plan.kind.rawValue) in \(file)" + (found.isEmpty ? " (blind)" : ""))
     }
 
-    /// Copies the node's files, and then overwrites keys. The copy has the bytes that a lost write leaves.
+    /// Copies the node's files, and then overwrites keys. The copy provides the old bytes for simulating a lost write.
     private func overwriteAfterCopy() throws -> LoadOutcome {
         cluster.stop(node)
         try FileManager.default.copyItem(atPath: cluster.data(node), toPath: formerCopy)
@@ -66,7 +66,7 @@ final class DamageRun {
         return outcome
     }
 
-    /// Chooses an overwritten key, and finds the files with its value. It tries a few keys, since a page's end may split a value.
+    /// Chooses an overwritten key, and finds the files with its value. It tries a few keys, since a value may span a page boundary.
     private func chooseKey(of keys: CheckedKeys, seed: UInt64) throws -> (key: Int, targets: [FileDamage.Target]) {
         var random = SplitMix64(seed: seed)
         let values = CheckedValues(size: load.valueSize)
@@ -82,7 +82,7 @@ final class DamageRun {
         return best
     }
 
-    /// Starts the node. Like an operator, it replaces a node that ends or does not serve, but can't see that one answers wrongly.
+    /// Starts the node. Like an operator, it replaces a node that exits or does not serve, but not one that answers wrongly.
     private func restart(_ watch: DamageWatch) throws -> [Figure] {
         let start = Clock.now()
         try cluster.start(node)
@@ -99,7 +99,7 @@ final class DamageRun {
         return [
             Figure("wrong answers", watch.wrongKeys.count, allowed: bound), Figure("refused reads", watch.refusedKeys.count),
             Figure("exits", first == .ended ? 1 : 0), Figure("replaced", needsReplacement ? 1 : 0),
-            // A server without peers may have no way to mend its files.
+            // A server without peers may have no way to repair its files.
             Figure("never sound", isIntact ? 0 : 1, allowed: hasPeers ? bound : nil),
         ] + (isIntact ? [time] : [])
     }

@@ -1,9 +1,9 @@
 import DecreeProcesses
 
-/// Reads all keys from a damaged server's own copy, again and again, and records which of them it answers wrongly or refuses.
+/// Repeatedly reads all keys from a damaged server's own copy, and records which of them it answers wrongly or refuses.
 final class DamageWatch {
     enum State {
-        /// The server is current, and has answered each key correctly.
+        /// The server has caught up, and answered every key correctly.
         case intact
         case answeringWrongly
         case refusing
@@ -28,7 +28,7 @@ final class DamageWatch {
         values = CheckedValues(size: load.valueSize)
     }
 
-    /// Returns once the server is intact or has ended, or else after `seconds`.
+    /// Polls the server, and returns its state once it is intact or has exited, or else after `seconds`.
     func observe(seconds: Double) -> State {
         var state = State.refusing
         _ = Deadline(seconds).wait(pollMilliseconds: 5) {
@@ -39,7 +39,7 @@ final class DamageWatch {
         return state
     }
 
-    /// A server that starts or catches up may refuse a read, or have an older value. It may not have one that nobody wrote.
+    /// While a server starts or catches up, it may refuse a read or return an older value. Only a value that nobody wrote is wrong.
     private func readDamagedKey() -> State {
         if verdicts(of: [damagedKey])?[0]?.wrong == 1 { wrongKeys.insert(damagedKey) }
         return .refusing
@@ -58,11 +58,11 @@ final class DamageWatch {
                 if state != .refusing { state = verdict == nil ? .refusing : .answeringWrongly }
             }
         }
-        // A server may pass reads on to its peers while it mends its own copy.
+        // A server may forward reads to its peers while it repairs its own copy.
         return cluster.isCurrent(node) ? state : .refusing
     }
 
-    /// The verdict on each key's answer, which is nil for an error. Nil if the whole request fails.
+    /// Reads the keys, and returns a verdict for each, or nil for one that got an error. The result is nil if the whole request fails.
     private func verdicts(of batch: [Int]) -> [CheckedKeys.Verdict?]? {
         let server = try? Server(cluster.driver.endpoints[node], load.peer, timeout: load.timeout)
         guard let answers = try? server?.values(of: batch.map(load.keys.text), isLocal: cluster.nodes.count > 1) else { return nil }

@@ -1,14 +1,14 @@
 import Foundation
 
-/// Damage to one file of a stopped server. It aims at a value, since most random places hold nothing that a server reads again.
+/// Damage to one file of a stopped server. It targets a value, since most random offsets hold nothing that a server reads again.
 package struct FileDamage {
     package enum Kind: String, CaseIterable, Sendable {
         case bit = "changed bit"
-        /// A block has its former bytes.
+        /// A block is reverted to its earlier contents.
         case lostWrite = "lost write"
     }
 
-    /// A file, and the places in it that hold one value. All are damaged, since only the server knows which copy is in use.
+    /// A file, and the offsets at which it holds one value. All are damaged, since only the server knows which copy is in use.
     package struct Target {
         /// The path within the data directory.
         package let name: String
@@ -16,7 +16,7 @@ package struct FileDamage {
     }
 
     private static let blockBytes = 4096
-    /// This much of a value is unique, and is rarely split between two pages. No checked value is shorter.
+    /// Length of the value prefix to search for. It is unique, and rarely spans two pages. No checked value is shorter.
     private static let searchBytes = 20
 
     private let path: String
@@ -57,7 +57,7 @@ package struct FileDamage {
         }
     }
 
-    /// For a server that compresses or encrypts its values: the middle one of the changed blocks, in the file that has the most.
+    /// The target for a server that compresses or encrypts its values: the middle changed block of the file with the most changed blocks.
     package static func blindTarget(in directory: String, former: String) throws -> Target {
         let changes = try files(in: directory).map { name in
             let present = try contents(of: "\(directory)/\(name)")
@@ -83,7 +83,7 @@ package struct FileDamage {
         }
     }
 
-    /// A file that does not exist is empty.
+    /// A file's contents. Empty if the file does not exist.
     private static func contents(of path: String) throws -> Data {
         do {
             return try Data(contentsOf: URL(fileURLWithPath: path), options: .alwaysMapped)
@@ -92,7 +92,7 @@ package struct FileDamage {
         }
     }
 
-    /// Beyond the end of a file, a block has zeros.
+    /// The block at `start`, padded with zeros beyond the end of the file.
     private static func block(of bytes: Data, at start: Int) -> Data {
         let block = Array(bytes.dropFirst(start).prefix(blockBytes))
         return Data(block + Array(repeating: 0, count: blockBytes - block.count))

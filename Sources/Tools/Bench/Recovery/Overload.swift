@@ -1,6 +1,6 @@
-/// Tells whether a system kept up with an open loop. If it did not, its queue adds to what a fault seems to cost.
+/// Detects whether a system kept up with an open loop. If it did not, queueing inflates the measured cost of a fault.
 package enum Overload {
-    /// Nil if the system kept up during these intervals.
+    /// A warning for the report, or nil if the system kept up during these intervals.
     package static func warning(in points: [LoadResult.Point], rate: Double, roundTrip: Double) -> String? {
         guard !points.isEmpty else { return nil }
         let answered = points.map(\.perSecond).reduce(0, +) / Double(points.count)

@@ -87,7 +87,7 @@ package struct Recovery: ParsableArguments {
         var unwritten: [GeneratedDocs.Block] = pages?.blocks ?? []
         return try measure(plan, on: testbed) { report, remaining in
             let measured = unwritten.filter { Self.scenarios(of: $0).allSatisfy { !remaining.contains($0) } }
-            // A failed check must not become a published figure.
+            // Publish no figures after a failed check.
             guard !measured.isEmpty, report.failures.isEmpty else { return }
             try pages?.docs.write(RecoveryFigures(report: report), blocks: measured)
             unwritten.removeAll(where: measured.contains)
@@ -106,7 +106,7 @@ package struct Recovery: ParsableArguments {
             repeat {
                 let damage = trial.damage.take()
                 let cluster = Result { try testbed.start(trial.driver, mayLosePower: trial.scenario == .power) }
-                // A later start that fails must not cost the results so far.
+                // Only a failure of the first start aborts the run. A later one must not discard the results so far.
                 if report.isEmpty { _ = try cluster.get() }
                 let result = Result {
                     let load = try CheckedFill.run(on: cluster.get(), keys: trial.keys, options: self, say: say)

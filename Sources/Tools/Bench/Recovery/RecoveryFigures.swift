@@ -13,7 +13,7 @@ struct RecoveryFigures {
 
     let report: FindingReport
 
-    /// The scenarios that have bars, and the figure that those show.
+    /// The scenarios that get a bar chart, and the figure that each chart shows.
     static let timed: [(scenario: Recovery.Scenario, title: String, meaning: String, figure: String)] = [
         (.leader, "Leader killed", "no writes for", "outage"),
         (.frozen, "Leader frozen", "no writes for", "outage"),
@@ -27,7 +27,7 @@ struct RecoveryFigures {
     var nodeChart: BarChart { chart("Time to recover when one server fails") { !$0.restartsAll } }
     var restartChart: BarChart { chart("Time to recover when all servers fail") { $0.restartsAll } }
 
-    /// Decree's times as shares of etcd's with the same timers, and the lost writes.
+    /// Decree's times relative to etcd's with the same timers, and the lost writes.
     var markdown: String {
         let shares: [[String]] = cases.compactMap { timed in
             let share = timed.times(of: "Decree").median / timed.times(of: EtcdDriver.Timers.decree.system).median
@@ -73,7 +73,7 @@ struct RecoveryFigures {
         return BarChart(title + " (less is better)", panels, legend: legend)
     }
 
-    /// The control may lose writes, so its times can't be compared.
+    /// Leaves out the control server: it may lose writes, so its times are not comparable.
     private var cases: [Case] {
         Self.timed.flatMap { scenario, title, meaning, figure in
             let all = findings(scenario).filter { $0.setup?.isControl != true }
@@ -84,7 +84,7 @@ struct RecoveryFigures {
         }
     }
 
-    /// An overview puts the name of a part before a scenario's.
+    /// The findings of a scenario. In an overview, its name is prefixed with the name of a part.
     private func findings(_ scenario: Recovery.Scenario) -> [Finding] {
         report.findings.filter { $0.scenario == "\(scenario)" || $0.scenario.hasSuffix("/\(scenario)") }
     }

@@ -51,7 +51,7 @@ struct RecoveryPlan {
         return options.quick ? [.power, .leader] : Recovery.Scenario.allCases
     }
 
-    /// Leaves out the power cut if the kernel refuses its filter, unless the user has named that scenario.
+    /// Leaves out the power cut if the kernel refuses the seccomp filter. Throws instead if the user asked for that scenario.
     private mutating func checkPowerCut(on testbed: Testbed) throws {
         do {
             _ = try DiskSupervisor(delay: nil, directories: [testbed.directory])
@@ -81,7 +81,7 @@ struct RecoveryPlan {
         if scenario == .damage { return FileDamage.Kind.allCases.map { trial(keys: options.keys, damage: DamageRun.Plan(kind: $0)) } }
         guard scenario.restartsAll else { return [trial(keys: options.keys)] }
         let sizes = !options.sizes.isEmpty ? options.sizes : options.quick ? [10_000] : [10_000, 100_000]
-        // The control proves the same at any size.
+        // The control server, which is meant to lose writes, proves the same at any size.
         return (driver.isDurable ? sizes : [sizes[0]]).map { trial(keys: $0) }
     }
 }

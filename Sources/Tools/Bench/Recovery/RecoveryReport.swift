@@ -1,8 +1,8 @@
 import Foundation
 
-/// Words the results of the recovery benchmark: the verdict, the tables' titles and the legend.
+/// Builds the text of the recovery benchmark's report: the verdict, the tables' titles and the legend.
 struct RecoveryReport {
-    /// The words for figures whose names in JSON say too little.
+    /// Clearer column headings for some figures, by their names in JSON.
     static let headings: [String: String] = [
         "acknowledged": "checked writes", "failed": "failed writes", "sound after": "intact after", "never sound": "never intact",
     ]
@@ -38,7 +38,7 @@ struct RecoveryReport {
 
     var isEmpty: Bool { report.findings.isEmpty }
 
-    /// Returns a line of progress. A system that does not recover fails the benchmark, and the other results stand.
+    /// Adds a trial's result, and returns a progress line. A system that does not recover fails the benchmark, but other results are kept.
     mutating func add(_ result: Result<Measurement, any Error>, of trial: RecoveryPlan.Trial) -> String {
         let system = trial.driver.name
         var measured = (try? result.get()) ?? Measurement([Figure("unfinished runs", 1, allowed: 0...0)])
@@ -78,7 +78,7 @@ struct RecoveryReport {
         return lines
     }
 
-    /// The word as a shell needs it.
+    /// Quotes `word` for a shell, if necessary.
     private static func quoted(_ word: String) -> String {
         word.wholeMatch(of: /[\w.,:=\/-]+/) != nil
             ? word : "'" + word.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"

@@ -8,7 +8,7 @@ final class RecoveryRun {
     private let say: (String) -> Void
     /// The clients' load. It continues with the keys that the fill has written.
     private var load: LoadSettings
-    /// The runs of all loads, for the check at the end. No two have the same keys.
+    /// The outcomes of all loads, for the final check. No two loads share keys.
     private var outcomes: [LoadOutcome] = []
     /// The times of events on `Clock`, for the plots.
     private var events: [(moment: UInt64, text: String)] = []
@@ -21,7 +21,7 @@ final class RecoveryRun {
         self.cluster = cluster
         self.load = load
         self.say = say
-        // The fill waits for no replica, so a failover must not happen before its end.
+        // The fill does not wait for replicas, so the Sentinels start only now: a failover must not happen during the fill.
         if let driver = cluster.driver as? SentinelDriver {
             self.load.endpoints = driver.endpoints
             self.load.primary = try driver.startSentinels(in: cluster)
@@ -57,7 +57,7 @@ final class RecoveryRun {
 
     private func cutPower() throws -> [Figure] {
         var figures: [Figure] = []
-        // A write that is acknowledged while no sync can end is on no disk. Then there is no better moment for the cut.
+        // A write that is acknowledged while all syncs are blocked is on no disk. If one is, this is the best moment for the cut.
         cluster.disk?.holdLaterSyncs()
         try run(load) { control in
             Clock.sleep(0.5)
@@ -75,8 +75,8 @@ final class RecoveryRun {
         return figures
     }
 
-    /// Lets the disks fail before the processes do, so that a server which answers before its sync ends has time to answer.
-    /// A replica that is one sync ahead would still have those writes. So the last syncs of all nodes end together, in a few steps.
+    /// Stalls the disks before the processes are killed, so that a server that replies before its sync ends has time to reply. A replica
+    /// that is one sync ahead would still have those writes. So the last syncs of all nodes are released together, in a few steps.
     private func stallSyncsUnderLoad(_ control: LoadControl) throws {
         note("syncs run")
         cluster.disk?.releaseSyncs()
@@ -146,7 +146,7 @@ final class RecoveryRun {
         ]
     }
 
-    /// The leader stays away until another takes writes. Otherwise its return would pass for a failover.
+    /// Waits until another node accepts writes. If the old leader returned earlier, its return would be mistaken for a failover.
     private func waitForFailover(_ probe: LoadControl) throws {
         Clock.sleep(4)
         let count = probe.completedCount
@@ -185,7 +185,7 @@ final class RecoveryRun {
         return figures + [Figure("longest outage", outage(after: events[1].moment), .seconds)]
     }
 
-    /// Kills a node, and lets it miss as many writes and as much time as in every other system. Returns the number of writes.
+    /// Kills a node, and keeps it down for the same number of writes and the same time in every system. Returns the missed writes.
     private func keepAway(_ node: Int, isWiped: Bool, _ control: LoadControl) throws -> Int {
         control.preserveKeys()
         note("killed")
@@ -265,7 +265,7 @@ final class RecoveryRun {
         return outcome
     }
 
-    /// The load writes a tail of the log that no checkpoint has copied yet.
+    /// Runs the load for a second before the crash, so that the log has a tail that no checkpoint has copied yet.
     private func runShortLoad(_ load: LoadSettings, until crash: () throws -> Void) throws {
         try run(load) { _ in
             Clock.sleep(1)
@@ -279,8 +279,8 @@ final class RecoveryRun {
         return try runProbed(open, during: body)
     }
 
-    /// All clients may wait for requests that a dead leader has swallowed, in etcd for 7 s. So beside them runs a probe that always has a
-    /// free connection, and notices when the system takes writes again.
+    /// Runs `load` together with a probe that always has a free connection, and so notices when the system accepts writes again. The load's
+    /// own clients may all be stuck on requests to a dead leader, in etcd for 7 s.
     private func runProbed(_ load: LoadSettings, during body: (_ probe: LoadControl) throws -> Void) throws -> LoadOutcome {
         var probe: LoadSettings = try sideLoad("ap", clients: 128)
         probe.timeout = 1 + 2 * cluster.driver.longestRoundTrip
@@ -304,7 +304,7 @@ final class RecoveryRun {
         return side
     }
 
-    /// The longest time without an acknowledged write, as seen by the load that got through best.
+    /// The longest time without an acknowledged write. It is measured for each load, and the smallest result counts.
     private func outage(after start: UInt64? = nil, before end: UInt64 = .max) -> Double {
         outcomes.map { $0.longestGap(after: start, before: end) }.min() ?? 0
     }

@@ -15,7 +15,7 @@ struct ServerOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The server's name in the report. (default: Your server)", valueName: "name"))
     var serverName: String?
 
-    /// Nil without `--server`.
+    /// The driver for the user's server. Nil without `--server`.
     func driver(defaultPort: Int) throws(BenchFailure) -> CommandDriver? {
         guard let server else {
             try require(serverPort == nil && serverName == nil, "server-port and server-name: only with --server")
@@ -33,7 +33,7 @@ struct ServerOptions: ParsableArguments {
         return driver
     }
 
-    /// Splits at blanks outside of quotes. No shell runs the command, so `{dir}` stays one word whatever its path is.
+    /// Splits the command at unquoted whitespace. No shell runs it, so `{dir}` stays one word whatever its path is.
     private static func words(of command: String) throws(BenchFailure) -> [String] {
         var words: [String?] = [nil]
         var quote: Character?

@@ -6,7 +6,7 @@ struct BarChart {
         let values: [Double]
         let unit: Figure.Unit
         let isHighlighted: Bool
-        /// A high percentile. The line goes on to it.
+        /// A high percentile. The range line extends to it.
         var tail: Double?
         /// The best possible value, shown as a tick.
         var bound: Double?
@@ -25,7 +25,7 @@ struct BarChart {
     let panels: [Panel]
     /// A line below the panels.
     private let legend: String?
-    /// Otherwise each panel has its own scale.
+    /// Whether all panels use the same scale.
     private let sharesScale: Bool
 
     init(_ title: String, _ panels: [Panel], legend: String? = nil, sharesScale: Bool = false) {
@@ -35,15 +35,15 @@ struct BarChart {
         self.panels = panels.filter { !$0.bars.isEmpty }
     }
 
-    /// An image can't rearrange itself, so it has one column that fits a phone.
+    /// An image can't reflow, so it has one column that fits a phone.
     private static let width: Double = 400
     private static let margin: Double = 12
     private static let valueWidth: Double = 70
     private static let lineHeight: Double = 20
-    /// The mean width of a character in a wide font, in font sizes.
+    /// The mean width of a character in a wide font, as a fraction of the font size.
     private static let characterWidth: Double = 0.55
     private static let fontSize: Double = 13
-    /// Longer names would leave too little for the bars, so they stand above them.
+    /// Longer names go above their bars, since they would leave too little width for them.
     private static let besideNameLengthMax: Int = 26
 
     private var longestName: Int { panels.flatMap(\.bars).map(\.name.count).max() ?? 0 }
@@ -105,7 +105,7 @@ struct BarChart {
             """
     }
 
-    /// Moves `top` below the panel.
+    /// Returns the SVG elements of a panel, and moves `top` below it.
     private func draw(_ panel: Panel, top: inout Double) -> [String] {
         let axis = Axis((sharesScale ? panels.flatMap(\.bars) : panel.bars).flatMap(\.extent), .linear, label: Text.short)
         let nameLength: Int = panels.flatMap(\.bars).map(\.name.count).filter { $0 <= Self.besideNameLengthMax }.max() ?? 0
@@ -124,7 +124,7 @@ struct BarChart {
                 parts.append(Self.box(from: x(bar.range.min()), to: x(bar.range.max()), middle: middle, height: 1.5, "#1d2430"))
             }
             if let bound = bar.bound { parts.append(Self.box(from: x(bound) - 1, to: x(bound) + 1, middle: middle, height: 19, "#c2410c")) }
-            // Behind the line of the range, the median would look like the value at its end.
+            // The label is right-aligned. Directly after the range line, the median would be mistaken for the value at the line's end.
             parts.append(Self.text(bar.label, x: right, y: middle + 4.5, #"text-anchor="end""#))
             top += Self.lineHeight
         }

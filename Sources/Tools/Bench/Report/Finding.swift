@@ -3,7 +3,7 @@ package struct Figure: Encodable, Sendable {
     package enum Unit: String, Encodable, Sendable {
         case seconds, microseconds, perSecond, count, bytes, ratio, percentile, percent, average
 
-        /// For a table.
+        /// Formats a value for a table.
         func text(_ value: Double) -> String {
             switch self {
             case .seconds: Text.seconds(value)
@@ -17,7 +17,7 @@ package struct Figure: Encodable, Sendable {
             }
         }
 
-        /// For an axis.
+        /// Formats a value for an axis.
         func label(_ value: Double) -> String {
             switch self {
             case .seconds: Text.short(value) + " s"
@@ -43,7 +43,7 @@ package struct Figure: Encodable, Sendable {
 
     init(_ name: String, _ count: Int, allowed: ClosedRange<Double>? = nil) { self.init(name, Double(count), .count, allowed: allowed) }
 
-    /// Reads every key of loads that were filled, and counts those that are gone.
+    /// Reads back every key of the filled loads, and counts the missing ones.
     init(missingOf loads: [LoadSettings], say: @escaping (String) -> Void) throws {
         let missing: [Int] = try loads.map { try $0.filling(mix: .get).runFill(say: say).result.missing }
         self.init("missing keys", missing.reduce(0, +), allowed: 0...0)
@@ -80,12 +80,12 @@ package struct Measurement {
 
 /// The results of one scenario for one system in one round.
 package struct Finding: Encodable, Sendable {
-    /// What the bars of the recovery benchmark say about a finding.
+    /// The details that the recovery benchmark's charts need about a finding.
     struct Setup: Encodable {
         /// The system with its version and its timeout.
         let label: String
         let keys: Int
-        /// Whether the system is there to lose writes.
+        /// Whether the system is the control, which is meant to lose writes.
         let isControl: Bool
     }
 

@@ -7,7 +7,7 @@ package struct FindingReport: Encodable {
         /// A description of the procedure.
         let note: String
         let variantTitle: String
-        /// The headings of the columns that say more than a figure's name in JSON.
+        /// Column headings by figure name, for figures whose name in JSON is not clear enough.
         var headings: [String: String] = [:]
 
         package init(_ scenario: String, _ title: String, note: String, variantTitle: String = "") {
@@ -31,11 +31,11 @@ package struct FindingReport: Encodable {
     package private(set) var findings: [Finding] = []
     /// The first lines of the text and of the page.
     package internal(set) var heading: [String] = []
-    /// The chart stands above the tables.
+    /// The chart that is shown above the tables.
     var chart: BarChart?
     /// The versions, the machine, the date and the command line.
     var origin: [String] = []
-    /// Why the report lacks figures. Nil once the benchmark has run to its end.
+    /// Why the benchmark ended early. Nil if it ran to completion.
     private var breakdown: String?
 
     package init(title: String, subtitle: String, sections: [Section], notes: [String] = []) {
@@ -54,8 +54,8 @@ package struct FindingReport: Encodable {
                 setup: measured.setup))
     }
 
-    /// Returns this report with another benchmark's as a part of it. That one's scenarios become `part/scenario`. Its notes may not hold
-    /// for the other parts, so only its command stands for them.
+    /// Returns this report with `other` appended, whose scenarios are renamed to `part/scenario`. The notes of `other` may not hold for the
+    /// remaining parts, so they are replaced by its command line.
     package func appending(_ other: FindingReport, as part: String, command: String) -> FindingReport {
         var whole: FindingReport = self
         for var section in other.sections {
@@ -76,14 +76,14 @@ package struct FindingReport: Encodable {
         FindingReport(title: "decree bench", subtitle: "It has ended without figures.", sections: [])
     }
 
-    /// Returns the figures so far, marked so that nobody takes them for a whole run.
+    /// Returns the report so far, marked as incomplete.
     package func unfinished(because reason: String) -> FindingReport {
         var report: FindingReport = self
         report.breakdown = reason
         return report
     }
 
-    /// Why the benchmark has ended early, and the figures that fail a check.
+    /// Why the benchmark ended early, if it did, and the figures that fail a check.
     package var failures: [String] {
         [breakdown].compactMap(\.self)
             + findings.flatMap { row in
@@ -101,7 +101,7 @@ package struct FindingReport: Encodable {
 
     package var html: String {
         let tables: [String] = filled.map { section, rows in
-            // As a column, the errors would push a table out of the window.
+            // The errors go into a list. As a column, they would make the table wider than the window.
             let errors: [String] = rows.filter { !$0.errors.isEmpty }.map { "Errors of \(Self.name($0[0])): \(Text.errors($0.errors))" }
             let parts: [String] = [HTML.table(table(section, rows, showsErrors: false))] + (errors.isEmpty ? [] : [HTML.list(errors)])
             return HTML.section(section.title, note: section.note, parts + plots(rows, of: section))
@@ -140,7 +140,7 @@ package struct FindingReport: Encodable {
             + rows.map { row in line(row[0].system, row[0].variant, columns.map { cell(row.figures($0)) }, Text.errors(row.errors)) }
     }
 
-    /// For times, also the worst value if there are several rounds.
+    /// The text of a table cell. For times with several rounds, it includes the worst value.
     private func cell(_ figures: [Figure]) -> String {
         guard let summary = figures.summary else { return "" }
         guard figures[0].unit == .seconds, figures.count > 1, let worst = figures.map(\.value).max() else { return summary }

@@ -2,10 +2,10 @@
 enum HTML {
     private static let entities: [Unicode.Scalar: String] = ["&": "&amp;", "<": "&lt;", ">": "&gt;", "\"": "&quot;"]
 
-    /// Goes by scalars, as a browser does. Beside a combining mark, `<` is part of another `Character`.
+    /// Escapes by Unicode scalar, as a browser parses. Next to a combining mark, `<` would be part of a different `Character`.
     static func escaped(_ text: String) -> String { text.unicodeScalars.map { entities[$0] ?? String($0) }.joined() }
 
-    /// `failures` are the reasons why the benchmark fails. They stand above all figures.
+    /// A whole page. `failures`, the reasons why the benchmark failed, are shown above all figures.
     static func page(title: String, subtitle: String, failures: [String], _ sections: [String]) -> String {
         let title = failures.isEmpty ? title : "FAILED: \(title)"
         let verdict = failures.isEmpty ? "" : "<section class=failed><h2>The benchmark has failed</h2>\n\(list(failures))</section>\n"
@@ -45,7 +45,7 @@ enum HTML {
         return "<div class=scroll><table><thead>\(head)</thead><tbody>\(body)</tbody></table></div>\n"
     }
 
-    /// A narrow cell breaks its line, but not between a number and its unit.
+    /// Escapes a cell's text, and prevents line breaks between a number and its unit.
     private static func cell(_ text: String) -> String { escaped(text).replacing(#/(\d) /#) { "\($0.1)&nbsp;" } }
 
     private static let style = """

@@ -19,7 +19,7 @@ package struct LoadReport {
             + "   longest \(Text.duration(point.max))\(errors)"
     }
 
-    /// Errors beside successes are a measurement. Without a success there is none.
+    /// Why the run failed, or nil. It fails only if no operation succeeded: otherwise errors are part of the measurement.
     package var failure: String? { result.count == 0 ? "no operation succeeded" : nil }
 
     // As text

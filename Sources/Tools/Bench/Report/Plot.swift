@@ -5,7 +5,7 @@ package struct Plot {
         let points: [(x: Double, y: Double)]
         /// The index of its color in the page's palette.
         let color: Int
-        /// A dashed line leaves an equal one below it visible.
+        /// Dashes keep an identical line underneath visible.
         var isDashed = false
     }
 
@@ -22,7 +22,7 @@ package struct Plot {
     let xAxis: Axis
     let yAxis: Axis
 
-    /// Latencies have a logarithmic axis, and so have counts along x.
+    /// A y axis of latencies and an x axis of counts are logarithmic.
     init(_ title: String, x: Figure.Unit, xTitle: String = "", y: Figure.Unit, series: [Series], marks: [Mark] = []) {
         self.title = title
         self.xTitle = x == .seconds ? "time" : xTitle

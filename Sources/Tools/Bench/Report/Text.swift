@@ -1,6 +1,6 @@
 import Foundation
 
-/// Formats numbers for people.
+/// Formats numbers and tables for display.
 package enum Text {
     /// With three significant digits, or with separated thousands.
     package static func number(_ value: Double) -> String {

@@ -5,7 +5,7 @@ package struct ClusterBenchmark: ParsableArguments {
     enum Scenario: String, CaseIterable, ExpressibleByArgument {
         case clients, values, shards, keys, loops, machines, idle, overwrites, reader, backup, split, grow, datacenter, large
 
-        /// The title of its table, what its size counts, its default sizes, and the sizes that it allows.
+        /// The title of the scenario's table, the unit of its size, its default sizes, and the allowed sizes.
         var plan: (title: String, unit: String, sizes: [Int], allowed: ClosedRange<Int>) {
             switch self {
             case .clients: ("Writes by clients", "clients", [1, 4, 16, 64, 256, 1024], 1...10_000)
@@ -110,5 +110,5 @@ package struct ClusterBenchmark: ParsableArguments {
     }
 }
 
-/// Takes a row of a scenario's table as soon as it is measured.
+/// Receives each row of a scenario's table as soon as it is measured.
 typealias RecordRow = (_ name: String, _ row: Measurement) -> Void

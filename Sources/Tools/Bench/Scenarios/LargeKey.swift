@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// What `LargeScenario` does with a key of one type, in this order. The key is `a:one`, and results go to `a:other`.
+/// The steps that `LargeScenario` runs on a key of one type, in order. The key is `a:one`, and results go to `a:other`.
 struct LargeKey {
     enum Kind: String, CaseIterable, ExpressibleByArgument { case list, set, zset, geo, hash, stream, string }
 
@@ -26,7 +26,7 @@ struct LargeKey {
         Step(name: name + ", 1,000 at a time", action: .fill(commands))
     }
 
-    /// `one` and `other` stand for the keys.
+    /// A step that sends one command. In `line`, `one` and `other` stand for the keys.
     private static func send(_ line: String, _ expected: Int? = nil, then arguments: [String] = []) -> Step {
         let words: [String] = line.split(separator: " ").map { $0 == "one" || $0 == "other" ? "a:\($0)" : String($0) }
         let name: String = words.filter { $0.allSatisfy(\.isUppercase) }.joined(separator: " ")
@@ -82,7 +82,7 @@ struct LargeKey {
         ]
         let stream: [Step] = [
             fill("XADD") { $0.map { ["XADD", "a:one", "\($0 + 1)", "f", element($0)] } },
-            // All entries of the largest size would exceed the limit of an answer.
+            // At the largest size, a reply with all entries would exceed the reply size limit.
             send("XRANGE one - + COUNT \(half)", half),
             send("XGROUP CREATE one g 0"), send("XREADGROUP GROUP g c COUNT \(quarter) STREAMS one >", 1), send("XPENDING one g", 4),
         ]

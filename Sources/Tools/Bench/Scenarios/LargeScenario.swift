@@ -3,7 +3,7 @@ import DecreeRESP
 import DecreeRESPWriter
 import Foundation
 
-/// Runs each command whose work grows with its keys, while another client of the same node and shard writes other keys.
+/// Runs each command whose cost grows with the size of its keys, while another client writes other keys on the same node and shard.
 struct LargeScenario {
     let testbed: Testbed
     let driver: DecreeDriver
@@ -13,7 +13,7 @@ struct LargeScenario {
     /// Each type gets a new cluster.
     func run(types: [LargeKey.Kind]) throws {
         var driver: DecreeDriver = driver
-        // It limits the time of a read.
+        // The request timeout would otherwise cut a long read short.
         driver.settings = "request-timeout: 300s\n"
         for key in LargeKey.all(count: count) where types.contains(key.type) {
             let cluster: Cluster = try testbed.start(driver)

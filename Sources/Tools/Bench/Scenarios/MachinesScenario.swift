@@ -3,9 +3,9 @@ import Foundation
 
 /// Measures how much more load a cluster takes if it has more machines.
 ///
-/// All nodes share this machine's cores. So each gets the same small quota of CPU time, which stands for a machine of its own. The gain is
-/// the ratio of the rates with more nodes and with three. Without a quota it is estimated from the CPU time of the busiest node, which
-/// would set the rate.
+/// All nodes share this machine's cores, so each gets the same small CPU quota, which simulates a machine of its own. The gain is the
+/// throughput with more nodes divided by that with three. Without a quota it is estimated from the CPU time of the busiest node, which
+/// would be the bottleneck.
 struct MachinesScenario {
     let options: ClusterBenchmark
     let testbed: Testbed
@@ -14,14 +14,14 @@ struct MachinesScenario {
 
     static let gain: String = "gain"
     static let quota: String = "share of a core"
-    /// The part of all cores that the nodes may get together. The load generators need the rest.
+    /// The fraction of all cores that the nodes may use together. The load generators need the rest.
     private static let nodesShareMax: Double = 0.6
 
     private typealias Load = (name: String, mix: Mix, pipeline: Int)
 
     private static let loads: [Load] = [("set", .set, 1), ("set-pipelined", .set, 16), ("get", .get, 1), ("get-pipelined", .get, 16)]
     private static let clientsPerNode: Int = 32
-    /// A figure is the median of so many runs.
+    /// Each figure is the median of this many runs.
     private static let runCount: Int = 5
     private static let portsOfThreeNodes: Int = 20
 
@@ -32,7 +32,7 @@ struct MachinesScenario {
         let three: Cluster = try filledCluster(nodes: 3, port: driver.port, share: share)
         let all: Cluster = try filledCluster(nodes: count, port: driver.port + Self.portsOfThreeNodes, share: share)
         for load in Self.loads {
-            // The clusters take turns, so that a change in this machine's speed does not pass for a gain.
+            // The clusters take turns, so that a change in this machine's speed is not mistaken for a gain.
             let turns = try (0..<Self.runCount).map { (try measure(load, on: three, run: $0), try measure(load, on: all, run: $0)) }
             let (baseline, result) = (Run(medianOf: turns.map(\.0)), Run(medianOf: turns.map(\.1)))
             record(Self.rowName(load.name, isBaseline: true), Measurement(baseline.figures(share: share), errors: baseline.errors))
@@ -45,7 +45,7 @@ struct MachinesScenario {
         }
     }
 
-    /// The part of a core that each node gets. Nil if there is no quota.
+    /// The fraction of a core that each node gets. Nil if there is no quota.
     private func share(ofEach count: Int) -> Double? {
         guard options.quota > 0 else { return nil }
         let share = min(options.quota / 100, Self.nodesShareMax * Double(ProcessInfo.processInfo.activeProcessorCount) / Double(count))
@@ -58,7 +58,7 @@ struct MachinesScenario {
         }
     }
 
-    /// Each three nodes, one in each datacenter, hold two shards. The first two of them lead one each.
+    /// Starts and fills a cluster. Each set of three nodes, one per datacenter, holds two shards. Its first two nodes lead one each.
     private func filledCluster(nodes: Int, port: Int, share: Double?) throws -> Cluster {
         func leader(of shard: Int) -> Int { shard / 2 * 3 + shard % 2 }
         var driver: DecreeDriver = driver.sharded(count: nodes / 3 * 2) { shard in
@@ -75,7 +75,7 @@ struct MachinesScenario {
         }
         try driver.load(keySpace(of: cluster)).filling().runFill(say: testbed.say)
         if let share {
-            // With its quota, a node would spend the first loads on the fill's writes.
+            // Otherwise a node would spend its quota on the fill's deferred writes during the first loads.
             cluster.waitForDeferredWrites()
             try cluster.limitCPU(toShare: share)
         }
@@ -121,7 +121,7 @@ private struct Run {
     let microseconds: Double
     let errors: [String: Int]
 
-    /// Without a quota the rate is that of the shared cores, so it is left out.
+    /// Without a quota the throughput only reflects the shared cores, so it is left out.
     func figures(share: Double?) -> [Figure] {
         let time = Figure("CPU of the busiest node per operation", microseconds, .microseconds)
         guard let share else { return [time] }

@@ -24,7 +24,7 @@ struct ScalingScenarios {
         record(driver.name, try cluster.measure(load.run))
     }
 
-    /// Compares a node with one event loop and with `count` of them. It has a shard for each of those.
+    /// Compares a node that has one event loop with a node that has `count`. Both have `count` shards.
     func eventLoops(_ count: Int) throws {
         var withOneLoop: [Mix: Double] = [:]
         for loops in [1, count] {
@@ -58,7 +58,7 @@ struct ScalingScenarios {
         let driver = driver.sharded(count: count) { "leader: dc\($0 % 3 + 1)" }
         let cluster = try Cluster(driver, on: testbed)
         let all = (1...count).map { "shard\($0)" }
-        // The logs tell the elections, because polling the status of so many shards would keep the nodes busy.
+        // Elections are read from the logs, because polling the status of so many shards would keep the nodes busy.
         func elections() -> [[String]] {
             cluster.nodes.map { node in
                 text(ofFile: cluster.log(node)).components(separatedBy: ": leads with ").dropLast().map {
@@ -101,7 +101,7 @@ struct ScalingScenarios {
         var driver = driver.sharded(count: shards) { _ in "replicas: 3" }
         driver.nodeCount = count
         let cluster = try Cluster(driver, on: testbed)
-        // Keys of different sizes are different keys.
+        // The key sizes differ, so that the two loads share no keys.
         let loads = try [16, 17].map {
             driver.load(try KeySpace(count: 5 * shards, size: $0, prefixes: DecreeDriver.prefixes(ofShards: shards)), at: 1)
         }

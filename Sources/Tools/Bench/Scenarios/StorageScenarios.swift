@@ -1,4 +1,4 @@
-// Several modules include the header of `stat`, and the compiler may assign its fields to this one.
+// Several modules include the header of `stat`, and the compiler may attribute its fields to this module.
 import CDispatch
 import CoreFoundation
 import DecreeProcesses
@@ -28,8 +28,8 @@ struct StorageScenarios {
         return zip(["ledgers", "ledger WAL", "tables", "table WAL", "snapshots"], sizes).map { Figure($0, $1.max() ?? 0, .bytes) }
     }
 
-    /// Runs a full load until `isOver` accepts its number of writes. Returns the largest files meanwhile, and the latency of one more
-    /// client that has no pipeline.
+    /// Runs a full load until `isOver` returns true for the number of writes so far. Returns the peak file sizes, and the latency of an
+    /// extra client without pipelining.
     private func phase(_ cluster: Cluster, until isOver: (Int) -> Bool) throws -> Measurement {
         var load = driver.load(try KeySpace(count: options.keys), at: 0)
         var largest = files(cluster)
@@ -66,7 +66,7 @@ struct StorageScenarios {
             var row: Measurement = try phase(cluster) { $0 >= count / 3 }
             totals.append(row.figures.prefix(5).map(\.value).reduce(0, +))
             if name == "last" {
-                // Files that have not had half a minute to reach their size may still grow.
+                // In the first half minute, the files may still be growing to their steady size.
                 let allowed = Clock.now() - start > 30 * Clock.second ? 0...1.25 : nil
                 row.figures.append(Figure("growth", totals[2] / totals[1], .ratio, allowed: allowed))
             }
@@ -157,7 +157,7 @@ struct StorageScenarios {
         record(driver.name, Measurement(figures + result.latencyFigures + [missing], errors: result.errors))
     }
 
-    /// Splits a shard in two, or else grows the cluster.
+    /// Measures a cluster change under load: adding nodes if `grows`, otherwise splitting a shard in two.
     func change(megabytes: Int, grows: Bool) throws {
         var next = DecreeDriver(program: driver.program, port: driver.port)
         let cluster = try testbed.start(next)
@@ -201,7 +201,7 @@ struct StorageScenarios {
         cluster.stop(0)
     }
 
-    /// Runs `decree apply` until it succeeds, and starts the new nodes. Kills each of the first runs together with a node.
+    /// Runs `decree apply` until it succeeds, and starts the new nodes. Each of the first `kills` runs is killed together with a node.
     private func apply(_ next: DecreeDriver, to cluster: Cluster, kills: Int) throws {
         let file = cluster.directory + "/next.yaml"
         let joining = cluster.nodes.count..<next.nodeCount

@@ -1,4 +1,4 @@
-// Several modules include the header of `stat`, and the compiler may assign its fields to this one.
+// Several modules include the header of `stat`, and the compiler may attribute its fields to this module.
 import CDispatch
 import CoreFoundation
 import Foundation
@@ -7,7 +7,7 @@ import Foundation
 ///
 /// A process's own count in `/proc/PID/io` is of no use here: it charges a whole folio for each page that is changed.
 package struct BlockDevice {
-    /// What the device has done since the machine's start.
+    /// The device's I/O counters since boot.
     package struct Counts {
         fileprivate let reads: Double
         fileprivate let writes: Double
@@ -15,7 +15,7 @@ package struct BlockDevice {
         /// Nil if the kernel does not count them for this device.
         fileprivate let flushes: Double?
 
-        /// Returns the costs of each of `operations` that ran since `earlier`.
+        /// Returns the I/O per operation, for the `operations` that ran since `earlier`.
         package func figures(since earlier: Counts, operations: Int) -> [Figure] {
             let count = Double(max(1, operations))
             let flushed: Double? = flushes.flatMap { later in earlier.flushes.map { later - $0 } }
@@ -29,7 +29,7 @@ package struct BlockDevice {
     static let figureNames: [String] = [
         "written per operation", "disk reads per operation", "disk writes per operation", "disk flushes per operation",
     ]
-    /// The kernel counts in sectors of this size, whatever the device has.
+    /// The kernel counts in sectors of this size, whatever the device's own sector size is.
     private static let sectorBytes: Double = 512
 
     /// The device's folder in sysfs.
@@ -48,13 +48,13 @@ package struct BlockDevice {
 
     package init?(folder: String) {
         self.folder = folder
-        // A partition has the setting of its disk. With `iostats` off, the counts stand still.
+        // A partition uses its disk's setting. With `iostats` off, the counters do not advance.
         guard ["queue", "../queue"].contains(where: { text(ofFile: "\(folder)/\($0)/iostats").hasPrefix("1") }), read() != nil else {
             return nil
         }
     }
 
-    /// What a report says about these figures.
+    /// The note that explains these figures in a report.
     package static func note(for directory: String) -> String {
         guard let counts = BlockDevice(holding: directory)?.read() else {
             return "Written bytes and the disk's I/Os are unknown: the kernel counts no device for this --directory."
@@ -63,7 +63,7 @@ package struct BlockDevice {
             + (counts.flushes == nil ? " Its flushes are unknown: the kernel counts them only for a whole disk." : "")
     }
 
-    /// Writes the kernel's cache out first, so that each write counts for the load that has made it.
+    /// Flushes the page cache and then reads the counters, so that each write is charged to the load that caused it.
     func countsAfterSync() -> Counts? {
         sync()
         return read()

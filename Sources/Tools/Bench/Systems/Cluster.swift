@@ -1,7 +1,7 @@
 import DecreeProcesses
 import Foundation
 
-/// The servers of one system on this machine. They are started here, and ended by their process ids.
+/// The servers of one system on this machine. This class starts them, and kills them by process ID.
 final class Cluster {
     /// A scenario that adds nodes replaces the driver.
     var driver: any SystemDriver
@@ -17,12 +17,12 @@ final class Cluster {
     let device: BlockDevice?
     /// One for each node, if their memory is limited.
     private let memoryGroups: [ControlGroup]?
-    /// The kernel removes a group only once its server has ended, so they live as long as the cluster.
+    /// The cgroups of `limitCPU`. They live as long as the cluster, since a cgroup can be removed only after its server has exited.
     private var cpuGroups: [ControlGroup] = []
     /// Nil unless syncs are delayed, or the power is to be cut.
     private(set) var disk: DiskSupervisor?
 
-    /// With this program of util-linux, the kernel kills a server when the benchmark ends for any reason.
+    /// A command prefix (util-linux's `setpriv`) that makes the kernel kill a server when the benchmark exits for any reason.
     private static let guardian: [String] = Program.path(of: "setpriv").map { [$0, "--pdeathsig", "KILL"] } ?? []
 
     /// Creates an empty directory for the servers; `deinit` removes it. Throws an error if something already listens on one of the ports,
@@ -56,7 +56,7 @@ final class Cluster {
     func log(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
 
     func start(_ node: Int) throws {
-        // A server that has survived its kill would pass each scenario.
+        // A server that survived its kill would pass every scenario.
         guard (try? Server(driver.endpoints[node], timeout: 1)) == nil else {
             throw BenchFailure("\(driver.endpoints[node]) answers while \(driver.name) is down: run no daemon and no container there")
         }
@@ -90,14 +90,14 @@ final class Cluster {
         descendants.wait(seconds: 30)
     }
 
-    /// Kills all nodes, and takes back what they have not synced. Later processes write at full speed again.
+    /// Kills all nodes, and reverts what they had not synced. Processes started afterwards write at full speed again.
     func cutPower() throws {
         kill(nodes)
         try disk?.cutPower()
         disk = try syncDelay.map { try DiskSupervisor(delay: $0) }
     }
 
-    /// Limits each running node to a part of one core's time.
+    /// Limits each running node to a fraction of one core.
     func limitCPU(toShare share: Double) throws(BenchFailure) {
         for process in processes.values {
             let group = try ControlGroup(.cpu(share: share))
@@ -129,7 +129,7 @@ final class Cluster {
         try driver.prepare(directory)
     }
 
-    /// Runs a subcommand of the servers' program, and throws its last line if it fails. `meanwhile` is called once the command runs.
+    /// Runs a subcommand of the servers' program. If it fails, throws an error with its last line. `meanwhile` is called once it started.
     func run(_ words: [String], meanwhile: (ChildProcess) throws -> Void = { _ in }) throws {
         let output = "\(directory)/\(words[0]).log"
         let command = try launch { [program = driver.program] in try ChildProcess(Self.guardian + [program] + words, standardError: output)
@@ -146,7 +146,7 @@ final class Cluster {
     func waitUntilWritable() throws {
         for endpoint in driver.writableEndpoints { try waitForWrite(through: endpoint) }
         for node in nodes { try waitUntilCurrent(node) }
-        // Such a system would be compared at full speed with systems that are slowed down.
+        // A system that never syncs would run at full speed, and be compared with systems that are slowed down.
         if syncDelay != nil, driver.isDurable, disk?.totals.count == 0 {
             throw BenchFailure("can't delay the syncs of \(driver.name): it has acknowledged writes without fsync or fdatasync")
         }
@@ -190,7 +190,7 @@ final class Cluster {
         return driver.position(node).map { $0 >= goal } ?? false
     }
 
-    /// The last node that does not lead, or else the only node.
+    /// The last node that is not the leader, or else the only node.
     func follower() throws -> Int {
         let leader = try leader()
         return nodes.last { $0 != leader } ?? leader
@@ -205,7 +205,7 @@ final class Cluster {
         return found ?? 0
     }
 
-    /// Polls a condition. Throws an error after the timeout, or as soon as a server has ended by itself.
+    /// Polls a condition. Throws an error after the timeout, or as soon as a server exits unexpectedly.
     func wait(_ what: @autoclosure () -> String, seconds: Double = 300, until condition: () throws -> Bool) throws {
         var lastLines: String { nodes.map { Self.lastLine(log($0)) }.joined(separator: " | ") }
         let holds = try Deadline(seconds).wait(pollMilliseconds: 5) {
@@ -221,13 +221,13 @@ final class Cluster {
 
     // Measuring
 
-    /// Returns what the device has done for each operation. Empty if that is unknown.
+    /// Returns the device's I/O per operation. Empty if that is unknown.
     func deviceCosts(since before: BlockDevice.Counts?, operations: Int) -> [Figure] {
         before.flatMap { device?.countsAfterSync()?.figures(since: $0, operations: operations) } ?? []
     }
 
-    /// Waits for the writes that the servers make after a load, such as compactions. The device would count them for the next load.
-    /// It gives up after a minute, since a server may never stop writing.
+    /// Waits for the writes that the servers make after a load, such as compactions, which would otherwise be charged to the next load. It
+    /// gives up after a minute, since a server may never stop writing.
     func waitForDeferredWrites() {
         Clock.sleep(driver.writeDeferralSeconds)
         _ = Deadline(60).wait {
@@ -237,7 +237,7 @@ final class Cluster {
         }
     }
 
-    /// Runs a load, and returns its figures with what the servers have used for it.
+    /// Runs a load, and returns its figures together with the servers' resource use.
     func measure(_ load: () throws -> LoadOutcome) rethrows -> Measurement {
         let countsBefore: BlockDevice.Counts? = device?.countsAfterSync()
         let before = usage

@@ -1,7 +1,7 @@
 import DecreeProcesses
 import Foundation
 
-/// One server that a command line starts. It needs only PING, SET and GET of Redis's protocol.
+/// A single server that is started from a command line. It only has to support Redis's PING, SET and GET.
 struct CommandDriver: SystemDriver {
     let name: String
     /// `{dir}` stands for the data directory, and `{port}` for the port. Variables such as `A=1` may come first.
@@ -11,11 +11,11 @@ struct CommandDriver: SystemDriver {
     let isDurable: Bool
     let recovery = "There is no failover: the benchmark restarts the server at once, from its own files."
     let failover: String? = nil
-    /// An unknown program might take `--version` for anything.
+    /// Nil, so that the program is not run with `--version`, which an unknown program might misinterpret.
     let product: String? = nil
     let mustDetectDamage = true
 
-    /// A server that syncs only once a second, so a power cut has to cost it writes. Nil if neither Valkey nor Redis is installed.
+    /// The control: a server that syncs only once a second, so a power cut must lose writes. Nil if neither Valkey nor Redis is installed.
     static func control(port: Int) -> CommandDriver? {
         let servers = [("Valkey", "valkey-server"), ("Redis", "redis-server")]
         guard let (name, program) = servers.first(where: { Program.path(of: $1) != nil }) else { return nil }
@@ -42,7 +42,7 @@ struct CommandDriver: SystemDriver {
 
     func position(_ node: Int) -> UInt64? { (try? Server.check(endpoints)).map { 0 } }
 
-    /// Throws an error if a key outlives the data directory. A power cut or damage would miss that server's files, and it would pass.
+    /// Throws an error if a key survives wiping the data directory. A power cut or damage would miss that server's files, so it would pass.
     func checkDirectory(on testbed: Testbed) throws {
         let cluster = try testbed.start(self)
         let key = "a-\(UUID().uuidString)"

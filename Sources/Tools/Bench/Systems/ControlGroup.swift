@@ -3,21 +3,21 @@ import Foundation
 /// A cgroup that limits the memory or the CPU time of one server.
 package final class ControlGroup {
     package enum Limit {
-        /// The kernel's cache of the server's files counts against it.
+        /// The page cache for the server's files counts against the limit.
         case memory(bytes: Int)
-        /// A part of one core's time, from 0 to 1.
+        /// A fraction of one core, from 0 to 1.
         case cpu(share: Double)
 
-        /// The CPU time that a server gets at once. A larger slice would make it pause so long that its peers elect a leader.
+        /// The CPU time that a server gets per period. A larger slice would make it pause so long that its peers elect a new leader.
         private static let sliceMicroseconds = 2000
 
         fileprivate var controller: Substring { if case .memory = self { "memory" } else { "cpu" } }
 
-        /// Returns the folder that gets the group, and the group's files with their values. `membership` is the text of `/proc/self/cgroup`.
+        /// Returns the cgroup's parent folder, and its control files with their values. `membership` is the text of `/proc/self/cgroup`.
         package func layout(membership: String) -> (parent: String, files: KeyValuePairs<String, String>) {
             let own = membership.split(separator: "\n").map { $0.split(separator: ":", maxSplits: 2) }
                 .first { $0.count == 3 && $0[1].split(separator: ",").contains(controller) }
-            // In the second version of cgroups, only the root may have both processes and limited children.
+            // In cgroup v2, only the root may have both processes and limited children.
             let parent = "/sys/fs/cgroup" + (own.map { "/\(controller)\($0[2])" } ?? "")
             switch self {
             case .memory(let bytes): return (parent, own == nil ? ["memory.max": "\(bytes)"] : ["memory.limit_in_bytes": "\(bytes)"])
@@ -45,7 +45,7 @@ package final class ControlGroup {
 
     deinit { rmdir(path) }
 
-    /// The words in front of a server's command. A node reads its memory limit when it starts, so it has to be in the group by then.
+    /// A command prefix that starts a server inside the group. A node reads its memory limit at startup, so it can't be added later.
     var launcher: [String] { ["/bin/sh", "-c", #"echo $$ > "$0" && exec "$@""#, "\(path)/cgroup.procs"] }
 
     /// Moves a running process into the group.

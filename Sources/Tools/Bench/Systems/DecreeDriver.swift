@@ -30,7 +30,7 @@ struct DecreeDriver: SystemDriver {
     /// A node writes its tables at this interval.
     let writeDeferralSeconds: Double = 5
     let program: String
-    /// Clients connect to the ports from this one on. The peer ports follow, at a distance of at least 10.
+    /// The first client port. The peer ports start at least 10 above it.
     var port: Int
     var nodeCount: Int = 3
     /// The fields of shard1, shard2 and so on in the cluster file.
@@ -60,7 +60,7 @@ struct DecreeDriver: SystemDriver {
         (0..<count).map { KeySpace.Prefix($0 < 2 ? ["a", "b"][$0] : "c\(10_000 + $0)") }
     }
 
-    /// Returns a driver with a shard for each of those prefixes. A single shard stays as it is.
+    /// Returns a driver with one shard for each of `prefixes(ofShards:)`. For a `count` of 1, the shards are unchanged.
     func sharded(count: Int, _ fields: (_ shard: Int) -> String) -> DecreeDriver {
         var driver: DecreeDriver = self
         if count > 1 { driver.shards = Self.prefixes(ofShards: count).enumerated().map { "keys: \"\($1.text)*\", \(fields($0))" } }
@@ -98,7 +98,7 @@ struct DecreeDriver: SystemDriver {
         endpoints.indices.first { status($0)?.shards.contains { $0.name == shard && $0.role == "leader" } ?? false }
     }
 
-    /// The sum over all shards, or for one, of the highest round that any node has promised. Each election raises it by at least one.
+    /// The highest round that any node has promised for `shard`, or its sum over all shards. Each election raises it by at least one.
     func rounds(of shard: String? = nil) -> UInt64 {
         let rounds = endpoints.indices.compactMap(status).flatMap(\.shards).filter { $0.name == shard ?? $0.name }.map {
             ($0.name, $0.promised.round)

@@ -5,7 +5,7 @@ import Foundation
 struct Descendants {
     private let identifiers: [Int32]
 
-    /// The servers must still run, since an orphan does not name its former parent.
+    /// The servers must still be running, since an orphan can't be traced to its former parent.
     init(of servers: [ChildProcess]) {
         let all = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { Int32($0) }
         let children = Dictionary(grouping: all) { Self.status(of: $0)?.parent }

@@ -3,8 +3,8 @@ import DequeModule
 import Foundation
 import Synchronization
 
-/// Sees each `fsync` and `fdatasync` of the processes that `launch` starts, whether or not they call the C library. It can delay the
-/// syncs, and take back what was not synced.
+/// Intercepts each `fsync` and `fdatasync` of the processes that `launch` starts, whether or not they use the C library. It can delay the
+/// syncs, and revert what was not synced.
 ///
 /// The launcher thread has a seccomp filter, which its child processes inherit. The filter suspends a thread that syncs and notifies the
 /// supervisor thread, which lets the real sync begin after the delay. End the processes first: without a supervisor their calls fail.
@@ -31,7 +31,7 @@ package final class DiskSupervisor {
     private let shared: Shared
     private let supervisor: Background<Void>
 
-    /// - Parameter directories: the empty directories that `cutPower` is to act on. If there are any, each write waits briefly too.
+    /// - Parameter directories: the empty directories that `cutPower` is to act on. If there are any, writes are intercepted too.
     package init(delay: SyncDelay?, directories: [String] = []) throws {
         let poller = Mutex(try Poller())
         let shared = try Shared(directories: directories)
@@ -59,7 +59,7 @@ package final class DiskSupervisor {
     /// Runs `body` on the thread whose calls, and whose child processes' calls, are supervised.
     package func launch<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) throws -> Value { try launcher.run(body) }
 
-    /// Lets the syncs that have begun finish, and holds back all later ones. A power cut takes back what those were to make durable.
+    /// Lets the syncs that have begun finish, and blocks all later ones. A power cut reverts the data of the blocked syncs.
     package func holdLaterSyncs() { shared.heldFrom.store(Clock.now(), ordering: .relaxed) }
 
     func releaseSyncs() { shared.heldFrom.store(.max, ordering: .relaxed) }
@@ -111,8 +111,8 @@ extension file_call {
     }
 }
 
-/// A thread that runs closures, and lives as long as this object. A thread for each closure would not do: a filter belongs to one thread,
-/// and `setpriv --pdeathsig` kills a server when the thread that started it ends.
+/// A thread that runs closures, and lives as long as this object. One thread per closure would not work: a seccomp filter belongs to one
+/// thread, and `setpriv --pdeathsig` kills a server when the thread that started it ends.
 private final class Launcher {
     private final class Inbox: Sendable {
         let job = Mutex<(@Sendable () -> Void)?>(nil)

@@ -86,7 +86,7 @@ struct RedisDriver: SystemDriver {
             + ["--log-dir", "stderr"] + (node > 0 ? ["--slaveof", "127.0.0.1 \(port)"] : [])
     }
 
-    /// In MiB. Kvrocks does not read its memory limit. Its cache gets the same part of it as Decree's.
+    /// The cache sizes, in MiB. Kvrocks does not read its memory limit, so its cache is set to the same fraction of it as Decree's.
     private var cacheOptions: [String] {
         guard let limit = memoryBytes.map({ $0 >> 20 }) else { return ["--rocksdb.block_cache_size", "256"] }
         return ["--rocksdb.block_cache_size", "\(min(limit / 8, 256))", "--rocksdb.write_buffer_size", "\(min(limit / 16, 64))"]

@@ -2,7 +2,7 @@ import Foundation
 
 /// Valkey's primary and two replicas, and three Sentinels that promote a replica. The Sentinels are never killed.
 struct SentinelDriver: SystemDriver {
-    /// A Sentinel reconnects only once a second. With a shorter timeout, it takes the new primary for dead too.
+    /// A Sentinel reconnects only once a second. With a shorter timeout, it would consider the new primary dead too.
     private static let timeoutMilliseconds = 1200
 
     let name = "Valkey, Sentinel"
@@ -43,7 +43,7 @@ struct SentinelDriver: SystemDriver {
         return PrimaryWatch(ask: namedPrimary)
     }
 
-    /// After a split vote, Sentinel waits for twice `failover-timeout`, by default six minutes.
+    /// A Sentinel's configuration. It lowers `failover-timeout`: after a split vote, Sentinel waits twice that, by default six minutes.
     private func configuration(of sentinel: Endpoint) -> String {
         """
         bind 127.0.0.1

@@ -1,10 +1,10 @@
-// Several modules include the header of `stat`, and the compiler may assign its fields to this one.
+// Several modules include the header of `stat`, and the compiler may attribute its fields to this module.
 import CDispatch
 import CoreFoundation
 import Foundation
 
-/// A file or directory of a server. For a file it keeps the synced bytes that have been overwritten since, so its cost grows with the
-/// writes and not with the file.
+/// The synced state of a server's file or directory. For a file it stores only the synced bytes that were overwritten since, so its cost
+/// grows with the writes and not with the file's size.
 final class SyncedFile {
     struct Identity: Hashable {
         private let device: dev_t
@@ -24,7 +24,7 @@ final class SyncedFile {
     /// The descriptor keeps a deleted file readable, and its inode number from being used again.
     private let descriptor: Int32
     private var syncedSize = 0
-    /// By block number.
+    /// The synced contents of the blocks that were overwritten since, by block number.
     private var overwritten: [Int: [UInt8]] = [:]
     /// The durable entries of a directory.
     var entries: [String: SyncedFile] = [:]
@@ -41,7 +41,7 @@ final class SyncedFile {
         close(descriptor)
     }
 
-    /// A path that leads to this file, whatever its name is by now.
+    /// A path that leads to this file, even after a rename.
     var link: String { "/proc/self/fd/\(descriptor)" }
     var isDirectory: Bool { status.st_mode & S_IFMT == S_IFDIR }
     var isDeleted: Bool { status.st_nlink == 0 }
@@ -52,7 +52,7 @@ final class SyncedFile {
         overwritten = [:]
     }
 
-    /// Keeps the synced bytes of a range that is about to change.
+    /// Saves the synced bytes of a range that is about to change.
     func keep(from start: Int, count: Int) {
         guard start < syncedSize, count > 0 else { return }
         let last: Int = start + min(count, syncedSize - start) - 1
@@ -61,7 +61,7 @@ final class SyncedFile {
         }
     }
 
-    /// Puts the synced state at a path that does not exist. As after a reboot, the page cache then holds none of it.
+    /// Recreates the synced state at a path that does not exist yet. As after a reboot, the page cache then holds none of it.
     func restore(at path: String) throws {
         func check(_ succeeds: Bool) throws(BenchFailure) {
             guard succeeds else { throw BenchFailure("can't cut the power: \(path): \(Socket.lastError)") }

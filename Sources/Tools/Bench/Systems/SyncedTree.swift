@@ -1,11 +1,11 @@
 import Foundation
 
-/// What a power cut would leave of some directories.
+/// Tracks what would survive a power cut in some directories.
 ///
-/// A sync of a file keeps its bytes, and a sync of a directory keeps its entries. Either also keeps the path that leads there. POSIX does
-/// not promise the latter, but Linux's file systems do it for a new file, and etcd and Valkey rely on it.
+/// Syncing a file makes its bytes durable, and syncing a directory makes its entries durable. Either also makes the path to it durable.
+/// POSIX does not promise the latter, but Linux's file systems do it for a new file, and etcd and Valkey rely on it.
 struct SyncedTree {
-    /// What a report has to say about the model.
+    /// A note for reports on what the simulated power cut covers.
     static let limits: String =
         "The power cut takes back every write, rename and deletion that was not synced, and evicts the files from the page cache. "
         + "Before it the syncs stall, and the last ones never end. "
@@ -14,7 +14,7 @@ struct SyncedTree {
 
     private var roots: [(path: String, directory: SyncedFile)] = []
     private var files: [SyncedFile.Identity: SyncedFile] = [:]
-    /// After a sync that could not be recorded, a cut would blame the server for a loss.
+    /// The first error in recording a sync. `restore` throws it, since the server would otherwise be blamed for the loss.
     private var failure: (any Error)?
 
     init(roots paths: [String]) throws {
@@ -25,7 +25,7 @@ struct SyncedTree {
         }
     }
 
-    /// Nil if nothing of the file is synced.
+    /// The tracked file at `path`. Nil if nothing of it is synced.
     func file(at path: String) -> SyncedFile? { SyncedFile.Identity(path).flatMap { files[$0] } }
 
     /// - Parameter link: the descriptor's entry in `/proc`.
@@ -65,7 +65,7 @@ struct SyncedTree {
     private mutating func keepEntry(_ name: String, of directory: SyncedFile) throws -> SyncedFile? {
         guard let file = try track("\(directory.link)/\(name)") else { return nil }
         if directory.entries[name] !== file, !file.hasSeveralNames {
-            // A rename is atomic, so the former name goes.
+            // A rename is atomic, so remove the former name.
             for other in files.values { other.entries = other.entries.filter { $0.value !== file } }
         }
         directory.entries[name] = file

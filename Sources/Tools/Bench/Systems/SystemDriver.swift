@@ -2,12 +2,12 @@
 protocol SystemDriver: Sendable {
     /// The name in tables.
     var name: String { get }
-    /// The name that goes with the program's version. Nil if the program is not to be asked for its version.
+    /// The product name that is shown with the program's version. Nil if the program must not be asked for its version.
     var product: String? { get }
     /// The executable that starts a server, as a name or a path.
     var program: String { get }
     var peer: LoadSettings.Peer { get }
-    /// The address for clients of each node.
+    /// Each node's client address.
     var endpoints: [Endpoint] { get }
     /// How a client waits for replicas after a write; nil if the server's answer is enough.
     var replicaWait: ReplicaWait? { get }
@@ -19,11 +19,11 @@ protocol SystemDriver: Sendable {
     var mustDetectDamage: Bool { get }
     /// Whether the system is set up to lose no acknowledged write.
     var isDurable: Bool { get }
-    /// Between two nodes, in seconds.
+    /// The longest round trip between two nodes, in seconds.
     var longestRoundTrip: Double { get }
-    /// How long after a load an idle server may begin to write that load's data.
+    /// How long an idle server may wait after a load before it writes that load's data.
     var writeDeferralSeconds: Double { get }
-    /// For reports: what holds for a write that counts, and for a read.
+    /// For reports: the guarantees of an acknowledged write and of a read.
     var guarantee: String { get }
     /// For reports: what happens after a server is killed.
     var recovery: String { get }
@@ -33,8 +33,8 @@ protocol SystemDriver: Sendable {
     func command(_ node: Int, _ directory: String) -> [String]
     /// The node that currently accepts writes, if one is known.
     func leader() -> Int?
-    /// How far a node has caught up: it has everything that other nodes had at the same position. Nil while the node does not answer or has
-    /// no contact with the others.
+    /// A node's replication position: it has everything that other nodes had at the same position. Nil while the node does not answer or
+    /// has no contact with the others.
     func position(_ node: Int) -> UInt64?
     /// Starts a node that has lost its files, and makes it a member again. `meanwhile` runs as soon as the node can catch up.
     func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws

@@ -6,13 +6,13 @@ package struct Testbed {
     /// The `decree` executable.
     let program: String
     private(set) var directory: String
-    /// Nil leaves syncs as fast as the disk is.
+    /// The delay added to each sync. Nil adds none.
     var syncDelay: SyncDelay?
-    /// The memory of each server, with the kernel's cache of its files. Nil sets no limit.
+    /// The memory limit of each server, including the page cache for its files. Nil sets no limit.
     var memoryBytes: Int?
     /// Reports progress, from any thread.
     let say: @Sendable (String) -> Void
-    /// Gets the report so far after each measurement, so that an interrupted benchmark keeps its figures.
+    /// Called with the report so far after each measurement, so that an interrupted benchmark keeps its figures.
     var save: (FindingReport) -> Void
 
     package init(
@@ -45,7 +45,7 @@ package struct Testbed {
         return try benchmark(inFolder)
     }
 
-    /// A second cluster of the same system needs a folder of its own.
+    /// A copy that uses a subfolder, as a second cluster of the same system needs.
     func inSubfolder(_ name: String) -> Testbed {
         var testbed: Testbed = self
         testbed.directory += "/\(name)"

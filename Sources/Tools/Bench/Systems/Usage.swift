@@ -4,7 +4,7 @@ import Foundation
 package struct Usage {
     /// In microseconds.
     package var cpu: Double = 0
-    /// Grows whenever a process changes a file. It counts whole folios, and so is no number of written bytes: see `BlockDevice`.
+    /// Grows whenever a process changes a file. It counts whole folios, so it is not the number of bytes written: see `BlockDevice`.
     package var dirtiedBytes: Double = 0
     /// The largest resident set that any of the processes has had, in bytes.
     package var peakMemory: Double = 0
@@ -23,7 +23,7 @@ package struct Usage {
         }
     }
 
-    /// Lets `peakMemory` start again from the present memory.
+    /// Resets `peakMemory` to the current resident set.
     static func resetPeakMemory(of ids: [Int32]) {
         for id in ids { try? FileHandle(forWritingAtPath: "/proc/\(id)/clear_refs")?.write(contentsOf: Data("5".utf8)) }
     }
@@ -34,7 +34,7 @@ package struct Usage {
         return threads.sorted().map { text(ofFile: "/proc/\(id)/task/\($0)/stat") }.filter { $0.contains("(NIO-ELT-") }.map(cpu(in:))
     }
 
-    /// The fields of a `stat` file behind the name, which may contain anything.
+    /// The fields of a `stat` file after the process name, which may contain any character.
     static func fields(in stat: String) -> [Substring] { stat.split(separator: ")").last?.split(separator: " ") ?? [] }
 
     private static func cpu(in stat: String) -> Double {
@@ -47,7 +47,7 @@ package struct Usage {
     }
 }
 
-/// Empty if the file can't be read.
+/// A file's contents. Empty if the file can't be read.
 func text(ofFile path: String) -> String {
     String(decoding: (try? FileHandle(forReadingAtPath: path)?.readToEnd()) ?? Data(), as: UTF8.self)
 }

@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// TCP's flow control ends at the relay. So the window of a connection does not limit its throughput, as it would over a real distance.
 package final class Relay {
-    /// Forwards everything from `port` of `host` to `target` of 127.0.0.1, after `delay` nanoseconds. The way back of a connection has the same delay.
+    /// Forwards everything from `host`:`port` to port `target` of 127.0.0.1, after `delay` nanoseconds in each direction.
     package struct Link: Hashable, Sendable {
         package let host: String
         package let port: Int
@@ -54,7 +54,7 @@ package final class Relay {
     private var streams: [RelayStream] = []
     private var poller: Poller
     private var random: SplitMix64
-    /// Up to so much is added to a delay, in nanoseconds.
+    /// The maximum random extra delay, in nanoseconds.
     private let jitter: UInt64
     /// The share of datagrams that the relay drops. It delays the same share of a connection's data by another round trip, as if TCP had
     /// retransmitted it.
@@ -144,7 +144,7 @@ package final class Relay {
         // A server that starts later would inherit the socket, and keep the connection open.
         _ = fcntl(accepted, F_SETFD, FD_CLOEXEC)
         let target = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        // Within one machine, connect(2) succeeds or fails at once.
+        // Within one machine, connect(2) succeeds or fails immediately.
         guard listeners[index].target.with({ connect(target, $0, $1) }) == 0 else {
             close(accepted)
             close(target)
@@ -166,7 +166,7 @@ package final class Relay {
             while let parcel = listeners[index].line.take(by: now) {
                 late.record(now - parcel.due)
                 let socket = listeners[index].datagrams
-                // A datagram is lost if the socket has no room or nobody listens, as on a real network.
+                // A datagram is lost if the socket's buffer is full or nobody listens, as on a real network.
                 _ = listeners[index].target.with { Int32(sendto(socket, parcel.bytes, parcel.bytes.count, 0, $0, $1)) }
             }
         }

@@ -1,6 +1,6 @@
 import DequeModule
 
-/// Data on its way in one direction. It arrives in the order in which it was sent, each parcel at its own time.
+/// A queue of data in flight in one direction. Parcels arrive in the order in which they were sent, each at its own due time.
 package struct RelayLine {
     package struct Parcel: Hashable {
         package var due: UInt64

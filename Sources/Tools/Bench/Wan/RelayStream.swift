@@ -1,6 +1,6 @@
 import Glibc
 
-/// A TCP connection through the relay: two sockets, and the data on its way between them.
+/// A TCP connection through the relay: two sockets, and the data in flight between them.
 final class RelayStream {
     /// The socket that was accepted, and the socket to the target.
     let sockets: [Int32]
@@ -30,12 +30,12 @@ final class RelayStream {
         let count = recv(sockets[side], &bytes, bytes.count, Int32(MSG_DONTWAIT))
         if count < 0, errno == EAGAIN || errno == EINTR { return }
         guard lines[side].byteCount < Self.bytesMax else { return close() }
-        // A reset has to travel too, or the other side would learn of a crash too early.
+        // A reset is delayed too, or the other side would learn of a crash too early.
         hasEnded[side] = count <= 0
         lines[side].append(Array(bytes[..<max(0, count)]), due: now + delay + extra)
     }
 
-    /// Sends the data that is due. Passes the delay beyond the due time of each parcel to `late`.
+    /// Sends the data that is due, and tells `late` how long each parcel was overdue.
     func deliver(now: UInt64, late: (UInt64) -> Void) {
         for side in 0...1 {
             while isOpen, let parcel = lines[side].take(by: now) {

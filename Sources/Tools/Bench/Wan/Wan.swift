@@ -55,8 +55,8 @@ package struct Wan: ParsableArguments {
     /// In milliseconds.
     private func roundTrip(_ one: Int, _ other: Int) -> Double { one == other ? 0 : rtt[one + other - 1] }
 
-    /// The lower bound that the distances set, in milliseconds. A write goes to the leader, and from there to a majority, or to all
-    /// replicas that answer reads. The client's node has to hear from these.
+    /// The lower bound on latency that the distances impose, in milliseconds. A write travels to the leader, from there to a majority (or
+    /// to all replicas that answer reads), and from those to the client's node.
     package func bound(_ kind: Kind, client: Int, leader: Int, reads: Reads = .lease) -> Double {
         guard kind == .write else { return kind == .read && reads == .lease ? roundTrip(client, leader) : 0 }
         let toLeader: Double = roundTrip(client, leader)
@@ -91,7 +91,7 @@ package struct Wan: ParsableArguments {
         return report
     }
 
-    /// Runs the loads on a new cluster. Returns the number of elections meanwhile.
+    /// Runs the loads on a new cluster. Returns the number of elections during them.
     private func measure(_ reads: Reads, _ driver: DecreeDriver, on testbed: Testbed, into report: inout FindingReport) throws -> Int {
         let cluster: Cluster = try testbed.start(driver)
         defer { cluster.kill(cluster.nodes) }
@@ -103,14 +103,14 @@ package struct Wan: ParsableArguments {
         switch reads {
         case .lease: try measureEachKind(spaces, driver, on: testbed, into: &report)
         case .everywhere:
-            // A follower that is too far away gets no lease. That is a result too.
+            // A follower that is too far away gets no lease. That is a valid result, so a timeout is ignored.
             _ = Deadline(20).wait { [1, 2].allSatisfy { driver.status($0)?.shards.first?.holdsReadLease == true } }
         }
         try measureMix(spaces[0], reads, driver, on: testbed, into: &report)
         return max(0, Int(driver.rounds()) - Int(rounds))
     }
 
-    /// All datacenters read and write the same keys of the first shard at once.
+    /// All datacenters read and write the same keys of the first shard concurrently.
     private func measureMix(_ keys: KeySpace, _ reads: Reads, _ driver: DecreeDriver, on testbed: Testbed, into report: inout FindingReport)
         throws
     {
@@ -138,7 +138,7 @@ package struct Wan: ParsableArguments {
                 if kind == .read, operation != nil, readCount > 0, let first = before[client], let last = forwardedCount(client) {
                     figures.append(Figure(WanFigures.forwarded, min(100, 100 * Double(last - first) / Double(readCount)), .percent))
                 }
-                // A load does not tell errors of reads from those of writes.
+                // A load does not distinguish read errors from write errors.
                 let measured = Measurement(figures, errors: kind == .write ? result.errors : [:], variant: "\(reads)")
                 testbed.record(measured, WanFigures.scenario(kind), "Datacenter\(client + 1)", in: &report)
             }

@@ -6,7 +6,7 @@ struct WanFigures {
     private static let kinds: [Wan.Kind] = [.read, .write]
     static let forwarded: String = "sent to the leader"
 
-    /// An overview puts a `prefix` before the names of the scenarios.
+    /// `prefix` is what an overview prepends to the names of the scenarios.
     init(_ report: FindingReport, prefix: String = "") {
         findings = report.findings
         self.prefix = prefix
@@ -22,7 +22,7 @@ struct WanFigures {
             sharesScale: true)
     }
 
-    /// The plot has the medians.
+    /// A table of the p99 latencies. The medians are in the plot.
     var markdown: String {
         let lines: [[String]] = Wan.Reads.allCases.flatMap { reads in
             zip(rows(.read, reads), rows(.write, reads)).map { read, write -> [String] in
@@ -32,7 +32,7 @@ struct WanFigures {
         return Text.markdownTable([["clients in", "`reads`", "p99 of reads", "p99 of writes"]] + lines)
     }
 
-    /// One for each datacenter.
+    /// The findings for one kind of operation, one per datacenter.
     private func rows(_ kind: Wan.Kind, _ reads: Wan.Reads) -> [Finding] {
         findings.filter { $0.scenario == prefix + Self.scenario(kind) && $0.variant == "\(reads)" }
     }

@@ -20,7 +20,7 @@ package enum Response: Hashable {
         /// Whether the operation may have happened, or may still happen.
         package let isIndefinite: Bool
 
-        /// The reply is no error, but it is not what the command answers.
+        /// The reply is not an error, but it is not what the command should return.
         static let wrongReply = Failure(code: "WRONGREPLY", isIndefinite: true)
 
         package init(code: String, isIndefinite: Bool) {

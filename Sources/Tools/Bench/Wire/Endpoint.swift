@@ -4,7 +4,7 @@ import Glibc
 package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     package let host: String
     package let port: Int
-    /// A Unix socket that leads to the server, and is used instead.
+    /// If set, connections go through this Unix socket instead of `host` and `port`.
     package var relayPath: String?
 
     package var description: String { "\(host):\(port)" }

@@ -132,7 +132,7 @@ struct HTTPResponse {
         return nil
     }
 
-    /// The end of the fields after the last chunk.
+    /// The offset just past the trailer fields that follow the last chunk.
     private static func trailer(_ bytes: UnsafeBufferPointer<UInt8>, from start: Int) -> Int? {
         var offset = start
         while let line = ByteSearch.first(lineEnd, in: bytes, from: offset, to: bytes.count) {

@@ -31,7 +31,7 @@ package struct RedisDialect {
         }
     }
 
-    /// No request has a nested array in its answer. Refusing one also bounds the recursion.
+    /// Parses an array reply. No expected reply has a nested array, and refusing one also bounds the recursion.
     private func array(
         of count: Int, in bytes: UnsafeBufferPointer<UInt8>, from start: Int
     ) throws(MalformedReply) -> (reply: Response, end: Int)? {
@@ -52,7 +52,7 @@ package struct RedisDialect {
 }
 
 extension ByteQueue {
-    /// Appends one RESP string that consists of both parts.
+    /// Appends `bytes` and `suffix` as one RESP bulk string.
     mutating func append(bulk bytes: UnsafeBufferPointer<UInt8>, suffix: [UInt8] = []) {
         append(text: "$")
         append(decimal: bytes.count + suffix.count)

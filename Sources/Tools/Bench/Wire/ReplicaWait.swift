@@ -1,4 +1,4 @@
-/// The command behind a write with which a client of Redis, Valkey or Kvrocks waits for replicas. The write counts only after its answer.
+/// The command that a client of Redis, Valkey or Kvrocks sends after a write to wait for replicas. The write counts only after its reply.
 struct ReplicaWait {
     let replicas: Int
     /// `WAITAOF` waits until the primary and the replicas have synced their append-only files, `WAIT` for any acknowledgement.
@@ -14,10 +14,10 @@ struct ReplicaWait {
     /// The server waits without a limit, since the client has its own timeout.
     var words: [String] { (isSynced ? ["WAITAOF", "1"] : ["WAIT"]) + [String(replicas), "0"] }
 
-    /// The command that goes before `words`, if one has to. Its reply says nothing about the write.
+    /// The command to send before `words`, if one is needed. Its reply says nothing about the write.
     ///
-    /// A replica acknowledges when a wait begins, which is before it has synced, and then once a second. So a `WAITAOF` that no
-    /// other client's wait follows takes up to a second, unless it begins after a `WAIT` has ended.
+    /// A replica acknowledges when a wait begins, which is before it has synced, and then once a second. So unless another client's wait
+    /// follows, a `WAITAOF` takes up to a second. Sending a `WAIT` first avoids that.
     var prelude: [String]? { hasPrelude ? ["WAIT", String(replicas), "0"] : nil }
     var hasPrelude: Bool { isSynced }
 
