@@ -7,7 +7,7 @@ import Synchronization
 
 /// Writes a running server's changes into the cluster, until the cut-over.
 struct ChangeFollower {
-    /// The part of the positions that come after the snapshot.
+    /// The `ImportPosition.part` at which the changes begin. The snapshot is part 0.
     static let firstPart: Int = 1
 
     private let reader: ImportReader
@@ -18,7 +18,7 @@ struct ChangeFollower {
     private var commands: CommandReader
     private var progress = PeriodicLine()
     private var changeCount: Int = 0
-    /// Counts no deletions, which go on in a source without clients, as its keys expire.
+    /// The number of writes without deletions. Deletions continue in a source without clients, as its keys expire.
     private var writeCount: Int = 0
     private var slotCheckAt: ContinuousClock.Instant = .now
 
@@ -33,7 +33,7 @@ struct ChangeFollower {
             name: "the source's stream", at: writer.state.done.offset, database: writer.state.database, read: spool.bytes)
     }
 
-    /// Returns once the cut-over is wanted, the source has taken no write for a second, and the cluster has all its changes.
+    /// Follows the source until the cut-over is requested, the source has had no write for a second, and the cluster has all its changes.
     mutating func follow(_ link: ReplicaLink, _ cutOver: CutOver) throws {
         var busyRounds: Int = 0
         while true {
@@ -70,7 +70,7 @@ struct ChangeFollower {
             try follow(link, before: offset) { $0 >= offset }
             try repairs.rewrite(try repairs.changedKeys(since: repair, before: offset), from: try SourceFile(snapshotPath))
         }
-        // After another lapse, the repair begins again.
+        // If more keys may have expired meanwhile, `repair` stays set, and the repair runs again.
         if writer.state.repair == repair { writer.state.repair = nil }
         try writer.save()
     }
@@ -92,7 +92,7 @@ struct ChangeFollower {
         repeat {
             if let failure = link.status.withLock({ $0.failure }) { throw failure }
             if writer.state.share != nil, slotCheckAt <= .now {
-                // This check only tells the operator early. The one at the cut-over needs an answer.
+                // This check only warns the operator early, so it may go unanswered. The check at the cut-over must get an answer.
                 if let share = try? link.server.share() { try writer.checkSlots(share, of: link.server) }
                 slotCheckAt = .now + .seconds(2)
             }
@@ -117,7 +117,7 @@ struct ChangeFollower {
         } while !isOver(commands.offset)
     }
 
-    /// Writes all that the spool has.
+    /// Writes all remaining changes in the spool, without contacting the source.
     mutating func drain() throws {
         while try takeSome(before: .max) {}
         guard let repair = writer.state.repair, case let count = try repairs.changedKeys(since: repair, before: .max).count, count > 0
@@ -127,7 +127,7 @@ struct ChangeFollower {
             "these may have expired while the import stood still, and only the source has them")
     }
 
-    /// Returns whether more may be there.
+    /// Writes about 1 MiB of changes from the spool, up to `end`. Returns whether more may be waiting.
     private mutating func takeSome(before end: Int) throws -> Bool {
         let limit: Int = min(commands.offset + (1 << 20), end)
         let part: Int = writer.state.done.part

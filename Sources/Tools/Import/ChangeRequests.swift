@@ -3,14 +3,14 @@ import DecreeRESP
 import DecreeRows
 import Foundation
 
-/// Turns a command that Redis has logged or sent to a replica into commands with the same effect here.
+/// Translates a command from Redis's AOF or replication stream into commands with the same effect in Decree.
 ///
-/// Redis passes on only commands that took effect, so their conditions are dropped. Commands on several independent keys become one for each
-/// key, since these may lie in different shards.
+/// Redis propagates only commands that took effect, so their conditions are dropped. A command on several independent keys becomes one
+/// command per key, since the keys may be in different shards.
 struct ChangeRequests {
     let times: HeldTimes
 
-    /// The words before the items of commands that can be cut, and the words of each item.
+    /// The commands that can be split into several: the number of words before the first item, and the number of words per item.
     private static let variadic: [String: (headCount: Int, groupCount: Int)] = [
         "RPUSH": (2, 1), "LPUSH": (2, 1), "RPUSHX": (2, 1), "LPUSHX": (2, 1), "SADD": (2, 1), "SREM": (2, 1), "ZREM": (2, 1),
         "HDEL": (2, 1),
@@ -21,7 +21,7 @@ struct ChangeRequests {
         "EXPIRE": "EX", "PEXPIRE": "PX", "EXPIREAT": "EXAT", "PEXPIREAT": "PXAT", "SETEX": "EX", "PSETEX": "PX",
     ]
 
-    /// Throws `RequestError`. Anything malformed is passed on as it is, for the parser to refuse.
+    /// Returns the translated commands. Throws `RequestError`. A malformed command is returned unchanged, for the parser to refuse.
     func requests(for words: [Bytes]) throws -> [[Bytes]] {
         let name: String = words[0].uppercasedText
         switch (name, words.count) {
@@ -52,7 +52,7 @@ struct ChangeRequests {
         case ("XADD", 5...), ("XTRIM", 4...): return [withoutStreamOptions(words)]
         case ("XDELEX", 5...) where ["IDS", "KEEPREF"].contains(words[2].uppercasedText):
             return [[Bytes(word: "XDEL"), words[1]] + words.dropFirst(words[2].uppercasedText == "IDS" ? 4 : 5)]
-        // Up to Redis 7.0, only this says that a group has read a new entry. `XCLAIM` ignores `LASTID` here.
+        // Up to Redis 7.0, this is the only record that a group has read a new entry. Decree's `XCLAIM` ignores `LASTID`.
         case ("XCLAIM", 14) where words[12].uppercasedText == "LASTID" && words[13] == words[5] && words[9].integer == 1:
             return [words, [Bytes(word: "XGROUP"), Bytes(word: "SETID"), words[1], words[2], words[13]]]
         case ("FUNCTION", 3...): return [repeatable(function: words)]
@@ -68,7 +68,7 @@ struct ChangeRequests {
         return words[headCount...].slices(groupCount: groupCount).map { Array(words[..<headCount] + $0) }
     }
 
-    /// A pop answers with its elements, and a transaction's replies are limited.
+    /// Replaces a pop with a removal. A pop would return its elements, and the size of a transaction's replies is limited.
     private static func removal(forPop words: [Bytes]) -> [Bytes] {
         guard let count = words[2].integer, count > 0 else { return words }
         let removal: (name: String, start: Int64, stop: Int64) =
@@ -87,7 +87,7 @@ struct ChangeRequests {
         stride(from: pairs.startIndex, to: pairs.endIndex - 1, by: 2).map { set(pairs[$0], pairs[$0 + 1]) + options }
     }
 
-    /// Only what concerns the TTL stays.
+    /// Drops the conditions and `GET` from a write's options, and converts its expiry to `PXAT`.
     private func setOptions(_ words: ArraySlice<Bytes>, isOfField: Bool = false) throws -> [Bytes] {
         var rest: ArraySlice<Bytes> = words
         var options: [Bytes] = []
@@ -103,12 +103,12 @@ struct ChangeRequests {
         return options
     }
 
-    /// `name` is that of a command or of its option.
+    /// Converts an expiry argument to the absolute time to write. `name` is the command or option that determines its unit.
     private func time(_ word: Bytes, of name: String, isOfField: Bool = false) throws -> Bytes {
         times.word(try Self.instant(word, unit: Self.timeUnits[name] ?? name), isOfField: isOfField)
     }
 
-    /// Only Redis 6 and older pass on times that count from now.
+    /// Converts an expiry argument to milliseconds since 1970. Only Redis 6 and older propagate relative times.
     private static func instant(_ word: Bytes, unit: String) throws -> Int64 {
         guard let number = word.integer else { throw RequestError.notAnInteger }
         let now: Int128 = unit.hasSuffix("AT") ? 0 : Int128(Date().timeIntervalSince1970 * 1000)
@@ -124,7 +124,8 @@ struct ChangeRequests {
         return requests
     }
 
-    /// Redis has made the trimming exact, and leaves its `LIMIT` without an effect. `KEEPREF` is the default, and `IDMP` has been decided.
+    /// Drops the options of `XADD` and `XTRIM` that have no effect: `LIMIT` once Redis has made the trimming exact, the default `KEEPREF`,
+    /// and `IDMP`, which the source has already evaluated.
     private func withoutStreamOptions(_ words: [Bytes]) -> [Bytes] {
         var kept: [Bytes] = Array(words[..<2])
         var rest: ArraySlice<Bytes> = words[2...]
@@ -145,7 +146,7 @@ struct ChangeRequests {
         return kept + rest
     }
 
-    /// Libraries are changed outside of transactions, so the change has to bear being sent twice.
+    /// Makes a `FUNCTION` command idempotent. Libraries are changed outside of transactions, so it may be sent twice.
     private func repeatable(function words: [Bytes]) -> [Bytes] {
         switch words[1].uppercasedText {
         case "LOAD": [words[0], words[1], Bytes(word: "REPLACE"), words[words.count - 1]]

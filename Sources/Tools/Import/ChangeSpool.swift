@@ -4,14 +4,15 @@ import DecreeStatus
 import Foundation
 import Synchronization
 
-/// A server's replication stream on disk. The server would drop a replica that lets it wait during the copy. One thread appends, and another reads.
+/// Buffers a server's replication stream on disk, since the server would drop a replica that stops reading during the initial copy. One
+/// thread appends, and another reads.
 final class ChangeSpool: Sendable {
     private struct Files {
         /// The offset at which each file begins, ascending. The last one is open.
         var starts: [Int]
         var descriptor: Int32
         var end: Int
-        /// When bytes have come that are not applied yet, at most ten times a second.
+        /// The arrival times of the bytes that are not applied yet, with at most ten entries a second.
         var arrivals: [(end: Int, time: ContinuousClock.Instant)] = []
     }
 
@@ -31,7 +32,7 @@ final class ChangeSpool: Sendable {
         return names.filter { $0.hasPrefix(prefix) }.compactMap { Int($0.dropFirst(prefix.count)) }.sorted()
     }
 
-    /// Continues the files that are there. If they lack `offset`, as after a loss of power, they begin there anew.
+    /// Continues the existing files. If they do not reach `offset`, as after a power loss, they are replaced by an empty file at `offset`.
     init(folder: String, from offset: Int) throws(ExitFailure) {
         var starts: [Int] = Self.starts(in: folder)
         var end: Int = 0
@@ -51,14 +52,14 @@ final class ChangeSpool: Sendable {
     private static func opened(_ start: Int, in folder: String) throws(ExitFailure) -> Int32 {
         let descriptor: Int32 = open(path(start, in: folder), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw OutputFile.failure("open", path(start, in: folder)) }
-        // A later file must not outlive this one's name.
+        // Make the name durable now, so that a crash can't keep a later file and lose this one.
         try OutputFile.syncDirectory(of: path(start, in: folder))
         return descriptor
     }
 
     var end: Int { files.withLock { $0.end } }
 
-    /// The stream's name and first offset since the last failover. They are saved before the new primary's bytes are appended.
+    /// The replication ID and base offset since the last failover. They are saved before the new primary's bytes are appended.
     var newOrigin: ImportState.Replication? { try? ImportFolder.read(Self.originPath(in: folder)) }
 
     func save(origin: ImportState.Replication) throws(ExitFailure) {
@@ -69,7 +70,7 @@ final class ChangeSpool: Sendable {
     func append(_ bytes: Bytes) throws(ExitFailure) {
         try files.withLock { (files) throws(ExitFailure) in
             if files.end - files.starts[files.starts.count - 1] >= Self.fileBytesMax {
-                // Only the last file may be cut short.
+                // Sync the full file, since a crash may truncate only the last one.
                 guard fsync(files.descriptor) == 0 else { throw OutputFile.failure("sync", folder) }
                 close(exchange(&files.descriptor, with: try Self.opened(files.end, in: folder)))
                 files.starts.append(files.end)
@@ -85,13 +86,13 @@ final class ChangeSpool: Sendable {
         signal.signal()
     }
 
-    /// Returns when more has come, or after a tenth of a second.
+    /// Waits until more bytes arrive, for at most a tenth of a second.
     func wait() {
         _ = signal.wait(timeout: .now() + .milliseconds(100))
         while signal.wait(timeout: .now()) == .success {}
     }
 
-    /// Empty at the end.
+    /// Reads up to 1 MiB from `offset`. Empty at the end of the spool.
     func bytes(at offset: Int) throws -> Bytes {
         let (start, end): (Int?, Int) = files.withLock { ($0.starts.last { $0 <= offset }, $0.end) }
         guard let start, offset < end else { return [] }
@@ -101,7 +102,7 @@ final class ChangeSpool: Sendable {
         return try file.bytes(at: offset - start, count: count)
     }
 
-    /// How long the byte at `offset` has been here.
+    /// How long ago the byte at `offset` arrived.
     func age(of offset: Int) -> Duration {
         files.withLock { files in
             files.arrivals.removeFirst(files.arrivals.firstIndex { $0.end > offset } ?? files.arrivals.count)

@@ -34,14 +34,14 @@ package final class ClusterImport {
 
     // MARK: - Without writing
 
-    /// Returns false if the cluster can't take everything.
+    /// Checks the source without writing. Returns false if the cluster can't take everything.
     package func plan() throws -> Bool {
         _ = try survey(try currentFiles().flatMap(\.self), by: reader(isHolding: false, isMerging: options.merges))
         printNow(refusedCount == 0 ? "cluster \(target.cluster.name) can take all of it" : "the cluster can't take \(refusedCount) of them")
         return refusedCount == 0
     }
 
-    /// Returns false if the two sides differ, or if an import has been left unfinished.
+    /// Compares the source with the cluster. Returns false if they differ, or if an import was left unfinished.
     package func check() throws -> Bool {
         let comparison = ImportComparison(target, allowsOtherKeys: options.merges)
         let isSame: Bool = try comparison.run(try currentFiles())
@@ -50,7 +50,7 @@ package final class ClusterImport {
         return isSame && ImportFolder.isInUse(folderPath)
     }
 
-    /// The files of each server.
+    /// The source's files, grouped by server.
     private func currentFiles() throws -> [[SourceFile]] {
         switch source {
         case .files(let path): return [try SourceFile.all(at: path)]
@@ -63,7 +63,7 @@ package final class ClusterImport {
         }
     }
 
-    /// The snapshot has no name, so it goes with the process.
+    /// Fetches a snapshot into an unlinked file, which disappears when the process ends.
     private func currentFile(of server: SourceServer) throws -> SourceFile {
         _ = try share(of: server)
         let path: String = try ImportFolder(folderPath).path + "/check-\(getpid()).rdb"
@@ -99,7 +99,7 @@ package final class ClusterImport {
         return nil
     }
 
-    /// The import owns its writer, which keeps the reader's closure. No reader is used after the import has ended.
+    /// The closure is `unowned` because the import owns its writer, which retains the closure. No reader is used after the import ends.
     private func reader(isHolding: Bool, isMerging: Bool) -> ImportReader {
         ImportReader(limits: ImportLimits(target, isMerging: isMerging), times: HeldTimes(isHolding: isHolding)) { [unowned self] in
             try refuse($0, $1)
@@ -148,11 +148,11 @@ package final class ClusterImport {
             }
             try RedisClusterImport.vacate(folder, options)
             let missing: [SlotShare.Primary] = try run(from: try options.state(in: folder), folder)
-            // The process that has asked finds the result in the state.
+            // If another process requested the cut-over, keep the folder: that process reads the result from the state.
             if options.cutsOver || !folder.isCutOverAskedFor { folder.remove() }
             try report(skippedCount: writer?.state.skippedCount ?? 0, missing: missing)
         } catch {
-            // Nothing has been written, and nothing was there before.
+            // Remove the folder if this run wrote nothing and it held no earlier import.
             if !folder.hasImport { folder.remove() }
             throw error
         }
@@ -166,7 +166,7 @@ package final class ClusterImport {
         return writer?.state.skippedCount ?? 0
     }
 
-    /// Returns the primaries of the source's Redis Cluster that are not cut over yet.
+    /// Runs the import of one source. Returns the primaries of its Redis Cluster that are not cut over yet.
     private func run(from state: ImportState?, _ folder: ImportFolder) throws -> [SlotShare.Primary] {
         switch source {
         case .files(let path): try load(try SourceFile.all(at: path), state, folder)
@@ -177,7 +177,7 @@ package final class ClusterImport {
         return missing
     }
 
-    /// The state with which the import begins or goes on.
+    /// Validates the saved state of an import that resumes, or creates the state of a new one.
     private func checked(_ state: ImportState?, source: String) throws -> ImportState {
         if let state {
             guard state.isOf(source), state.cluster == target.cluster.name else {
@@ -248,7 +248,7 @@ package final class ClusterImport {
         try writer.flush()
     }
 
-    /// Lets a server take the source's place if it has the source's history, or its slots in the same Redis Cluster.
+    /// Returns the state with `server` as the source, if it has the source's replication history or its slots in the same Redis Cluster.
     private func adopting(_ server: SourceServer, _ state: ImportState) throws -> ImportState {
         guard member != nil else { return try SourceHistory(named: server, state: state).adopted() }
         var adopted: ImportState = state
@@ -325,7 +325,7 @@ package final class ClusterImport {
         return writer
     }
 
-    /// This import may have deleted a migrated key after the import of its new server has written it.
+    /// Refuses if the source ran `MIGRATE`: this import may have deleted a migrated key after the import of its new server wrote it.
     private func checkMigrations(of server: SourceServer, _ state: ImportState) throws {
         let claims: [ImportClaims.Claim] = try ImportClaims(target, key: state.claimsKey).all()
         guard state.isMerging || claims.contains(where: { $0.id != state.id }) else { return }
@@ -351,7 +351,7 @@ package final class ClusterImport {
         printNow("this part of the Redis Cluster is imported \(outcome). These primaries are not cut over yet: \(SlotShare.list(missing))")
     }
 
-    /// Ends an import that can't be cut over. Without its folder, the cluster's claims say which import the source has.
+    /// Ends an import that can't be cut over. If its folder is lost, the import is found by its claim in the cluster.
     package func abandon() throws {
         let folder = try ImportFolder(folderPath)
         guard try folder.tryToLock() else { throw ExitFailure.unavailable("an import is using \(folderPath): stop it first") }

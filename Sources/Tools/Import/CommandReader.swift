@@ -2,7 +2,7 @@ import DecreeClusterFile
 import DecreeRESP
 import DecreeRows
 
-/// Reads the commands of an AOF or of a replication stream. Those of a transaction come only once it is complete.
+/// Reads the commands of an AOF or of a replication stream. A transaction's commands are returned only once it is complete.
 struct CommandReader {
     struct Command {
         let offset: Int
@@ -10,16 +10,16 @@ struct CommandReader {
         let words: [Bytes]
     }
 
-    /// Everything before this has been returned, and `database` is the one that is selected there.
+    /// All commands before this offset have been returned. `database` is the one that is selected at this offset.
     private(set) var offset: Int
     private(set) var database: Int64
 
     private let name: String
-    /// Returns some bytes from an offset on, or none for now.
+    /// Returns some bytes starting at an offset, or none if no more are available yet.
     private let read: (Int) throws -> Bytes
     private var buffer: Bytes = []
     private var start: Int = 0
-    /// The offset of `start`, and the database there.
+    /// The stream offset of `start`, and the database that is selected there.
     private var scanned: (offset: Int, database: Int64)
     private var scanner: RequestScanner
     private var transaction: [Command]?
@@ -32,7 +32,7 @@ struct CommandReader {
         scanner = RequestScanner(limits: limits)
     }
 
-    /// A command or a transaction. Nil if no whole one is there.
+    /// Returns the next command, or all commands of the next transaction. Nil if it is not complete yet.
     mutating func next() throws -> [Command]? {
         while case let begin = scanned.offset, let words = try nextWords() {
             var ready: [Command] = []
@@ -54,7 +54,7 @@ struct CommandReader {
         return nil
     }
 
-    /// Empty for an annotation or an empty line.
+    /// The words of the next command. Empty for an annotation or an empty line, and nil if the command is incomplete.
     private mutating func nextWords() throws -> [Bytes]? {
         while true {
             if start < buffer.count {
@@ -97,7 +97,7 @@ struct CommandReader {
         .inputOutput("\(name) is damaged at byte \(offset): \(reason). Take another copy")
     }
 
-    /// Split as Redis splits a line, with quotes.
+    /// Splits a line into words as Redis does, respecting quotes.
     static func words(ofLine line: Substring) -> [String]? {
         var scanner = RequestScanner()
         return (try? scan(Bytes((line + "\n").utf8)[...], &scanner))?.map { String(decoding: $0, as: UTF8.self) }
@@ -105,7 +105,7 @@ struct CommandReader {
 }
 
 extension Bytes {
-    /// For the name of a command or an option, which is short.
+    /// The first 32 bytes in upper case, which is enough for the name of a command or an option.
     var uppercasedText: String { String(decoding: prefix(32).map(\.uppercased), as: UTF8.self) }
     var integer: Int64? { withUnsafeBytes { Int64(digits: $0) } }
 

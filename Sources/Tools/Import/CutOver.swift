@@ -1,6 +1,6 @@
 /// Tells an import when to stop following its source.
 struct CutOver {
-    /// The command itself has `--cut-over`.
+    /// Whether this process was itself started with `--cut-over`.
     let isOwnOption: Bool
     /// The folder in which another process asks for the cut-over.
     let folder: String
@@ -8,7 +8,7 @@ struct CutOver {
 
     var isWanted: Bool { isOwnOption || member?.isEnding == true || ImportFolder.isCutOverAskedFor(in: folder) }
 
-    /// `isQuiet` says that the source takes no writes, and that the cluster has all its changes.
+    /// Returns whether to cut over now. `isQuiet` means that the source gets no writes, and that the cluster has all its changes.
     func isDue(isQuiet: Bool) -> Bool {
         let isReady: Bool = isQuiet && isWanted
         return (member?.report(isQuiet: isReady) ?? true) && isReady

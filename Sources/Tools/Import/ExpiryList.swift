@@ -4,15 +4,16 @@ import Foundation
 
 /// The keys to which an import has given a TTL.
 ///
-/// The application waits while the cut-over releases held times, so few times should be held. A key gets its true time while that is far
-/// away. The list says when such a key has to be held, and which keys the cut-over has to release. It may name too many keys, but never too few.
+/// The application waits while the cut-over releases held times (see `HeldTimes`), so few times should be held. A key therefore gets its
+/// true expiry time as long as that is far away. The list tracks when such a key has to be held, and which keys the cut-over has to
+/// release. It may have too many keys, but never too few.
 ///
-/// Its file has records of the key, two times i64 and two flags. The last record of a key counts.
+/// Each record of its file has the key, two times (i64) and two flags. A key's last record wins.
 package final class ExpiryList {
     private struct Entry: Equatable {
         /// The key does not expire by itself before this time.
         var expiresAt: Int64 = .max
-        /// A held key has probably been deleted by this time.
+        /// When to check a held key again. It has probably been deleted by then.
         var reviewAt: Int64 = .max
         var isHeld: Bool = false
         var hasHeldFields: Bool = false
@@ -25,13 +26,13 @@ package final class ExpiryList {
         }
     }
 
-    /// A key is held from this long before it expires.
+    /// How long before its expiry a key is held.
     private static let leadMilliseconds: Int64 = 300_000
     /// How far a shard's time may be ahead of a node's clock.
     private static let skewMilliseconds: Int64 = 60_000
     private static let reviewMilliseconds: Int64 = 10_000
 
-    /// False once a held key is missing.
+    /// False once a key with a held time may be missing from the list.
     package private(set) var isComplete: Bool = true
     private let path: String
     private let band: Range<Int64>
@@ -41,7 +42,7 @@ package final class ExpiryList {
     private var unsaved = ByteWriter()
     private var recordCount: Int = 0
 
-    /// Every time is held while the number of keys is outside `counts`. So few are released in a moment, and more would take too much memory.
+    /// While the number of keys is outside `counts`, every time is held: fewer keys are quick to release, and more take too much memory.
     package init(path: String, isNew: Bool, band: Range<Int64>, counts: Range<Int> = 1000..<4_000_000) throws {
         self.path = path
         self.band = band
@@ -52,7 +53,7 @@ package final class ExpiryList {
             }
             data.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
                 var reader = ByteReader(bytes)
-                // No request has relied on a record that is cut off.
+                // Ignore a truncated last record: no request has relied on it.
                 while let (key, entry) = try? Self.record(&reader) { entries[key] = entry == Entry() ? nil : entry }
             }
         }
@@ -68,7 +69,7 @@ package final class ExpiryList {
 
     // MARK: - Requests
 
-    /// Notes a request whose times are held, and gives it its true time if that is far away. `save` has to come before it is sent.
+    /// Records a request whose times are held, and restores its true time if that is far away. Call `save` before sending the request.
     package func note(_ words: inout [Bytes], keys: [Key], at now: Int64) {
         switch words[0].uppercasedText {
         case "SET" where words.count == 5: note(time: &words[4], of: keys[0], at: now)
@@ -109,14 +110,14 @@ package final class ExpiryList {
         entries.compactMap { $1.expiresAt <= now + Self.leadMilliseconds || $1.reviewAt <= now ? $0 : nil }
     }
 
-    /// `time` is the key's answer to `PEXPIRETIME`. Returns the held time that the key has to get, after `save`.
+    /// Holds a key that expires soon. `time` is its `PEXPIRETIME`. Returns the held time to write after `save`, or nil if none is needed.
     package func hold(_ key: Key, expiringAt time: Int64, at now: Int64) -> Int64? {
         guard time > 0, time <= now + Self.leadMilliseconds else { return nil }
         add(Entry(isHeld: true), to: key)
         return time + band.lowerBound
     }
 
-    /// The key has this answer to `PEXPIRETIME`, and no request is under way.
+    /// Updates a key's entry from its `PEXPIRETIME`. No request may be in flight.
     package func review(_ key: Key, expiringAt time: Int64, at now: Int64) {
         var entry = Entry()
         if band ~= time {

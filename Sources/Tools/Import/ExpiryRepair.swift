@@ -1,16 +1,16 @@
 import DecreeRDB
 import DecreeRows
 
-/// Mends the cluster after keys have expired there while the import stood still.
+/// Repairs the cluster after keys expired there while the import was stalled.
 ///
-/// A change may then have missed its key, as when it renews a TTL. So the import follows up to a new snapshot, and takes from that all keys
-/// which have been changed since. Any other key has expired in the source too.
+/// A later change, such as a TTL renewal, may then have found its key missing. So the import follows the source up to a new snapshot, and
+/// rewrites from it all keys that changed since the stall. Any other expired key has expired in the source too.
 struct ExpiryRepair {
     let reader: ImportReader
     let writer: ImportWriter
     let spool: ChangeSpool
 
-    /// The keys of the changes before `end`. A deletion needs no repair.
+    /// The keys that the stream changes between the repair's offset and `end`. Deletions need no repair, and are left out.
     func changedKeys(since repair: ImportState.Repair, before end: Int) throws -> Set<Key> {
         let silent = ImportReader(limits: reader.limits, times: HeldTimes(isHolding: false)) { _, _ in }
         var commands = CommandReader(
@@ -26,7 +26,7 @@ struct ExpiryRepair {
         return keys
     }
 
-    /// The writer has to be at the snapshot's offset. The requests form a part of their own.
+    /// Rewrites `keys` from the snapshot, in a new `ImportPosition.part`. The writer must be at the snapshot's offset.
     func rewrite(_ keys: Set<Key>, from snapshot: SourceFile) throws {
         var position = ImportPosition(part: writer.state.done.part + 1, offset: writer.state.done.offset)
         let database: Int64 = writer.state.database
@@ -50,7 +50,7 @@ struct ExpiryRepair {
         try returnToStream()
     }
 
-    /// Ends the part of `rewrite`, also an interrupted one.
+    /// Ends the part that `rewrite` began, even if it was interrupted, so that the stream continues in a new part.
     func returnToStream() throws {
         guard let database = writer.state.repair?.streamDatabase else { return }
         writer.state.repair?.streamDatabase = nil

@@ -2,7 +2,7 @@ import DecreeClient
 import DecreeRESP
 import DecreeRows
 
-/// Holds the keys of an `ExpiryList` before they expire, and notices when it has come too late.
+/// Holds the times of the keys in an `ExpiryList` before they expire, and detects when it was too late.
 final class ExpiryWatch {
     private static let interval: Duration = .seconds(10)
 
@@ -38,7 +38,8 @@ final class ExpiryWatch {
         try writer.save()
     }
 
-    /// Returns whether a key may have expired. If so, it records where a repair starts, which is why the writer's position advances only afterwards.
+    /// Returns whether a key may have expired. If so, it records the writer's position as the start of a repair. So it must be called
+    /// before that position advances.
     @discardableResult func checkLapse(of writer: ImportWriter) throws -> Bool {
         guard list.hasLapsed(at: now) else { return false }
         let offset: Int = writer.state.done.part < ChangeFollower.firstPart ? 0 : writer.state.done.offset
@@ -48,7 +49,7 @@ final class ExpiryWatch {
         return true
     }
 
-    /// Reviews the keys that are due to expire. It relies on no request being in flight.
+    /// Reviews the keys that are due to expire. No request may be in flight.
     func review(for writer: ImportWriter) throws {
         guard try checkLapse(of: writer) || reviewAt <= .now else { return }
         try readClock()

@@ -5,12 +5,12 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 
-/// Finds out why a source has not answered the first command of a connection.
+/// Diagnoses why a source did not answer the first command of a connection.
 struct HandshakeFailure {
     let address: Address
     let access: NodeAccess
 
-    /// `cause` is the library's error, which names TLS alerts only in its text.
+    /// Returns a more helpful error if it can. `cause` is the TLS library's error, which names TLS alerts only in its text.
     func explain(_ error: QueryError, _ cause: (any Error)?) -> QueryError {
         guard let authority = access.authorityPath else {
             return error.kind == .silence ? error : QueryError("\(error). If it expects TLS, write rediss://")
@@ -36,7 +36,7 @@ struct HandshakeFailure {
                 "the certificate of \(address) is not one that an authority in \(authority) has issued to a server: name its authority with --source-tls"
             )
         }
-        // The alert of a server that refuses a client may get lost in the connection's reset.
+        // When a server refuses a client, its TLS alert may be lost in the connection reset.
         guard text.contains("_ALERT_") || cause == nil || cause is IOError || text.contains("uncleanShutdown") else { return error }
         guard let own = access.certificate else {
             return QueryError("\(address) lets only clients with a certificate in: name one with --source-certificate")
@@ -57,7 +57,7 @@ struct HandshakeFailure {
         return (try? SocketAddress(packedIPAddress: ByteBuffer(bytes: name.contents), port: 0))?.ipAddress
     }
 
-    /// Begins another handshake, and ends it once the server has shown its certificates. No password is sent.
+    /// Returns the server's certificate chain, from a second handshake that is then aborted. No password is sent.
     private func shownChain() -> [NIOSSLCertificate] {
         guard let context = (try? NodeClient.context(of: access))?.context else { return [] }
         let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()

@@ -1,19 +1,19 @@
 import DecreeRows
 
-/// Expiry times as an import writes them.
+/// Shifts expiry times far into the future while an import runs. A shifted time is *held*, and shifting it back *releases* it.
 ///
-/// A copy lags behind its source. A key that expired here by the clock could miss the command that extends its TTL there. So an import with
-/// commands moves each time into a range that is thousands of years ahead, and moves it back at its end. Meanwhile the source's own deletions
-/// remove what expires. Imports that run side by side use different bands of that range, so that each can tell its own times.
-/// `ExpiryList` exempts the times that are far away.
+/// The copy lags behind its source, so a key could expire in the cluster before the command that extends its TTL arrives. An import that
+/// replays commands therefore moves each time into a range that is thousands of years ahead, and moves it back when it ends. Meanwhile the
+/// source's own deletions remove expired keys. Concurrent imports use different *bands* of that range, so that each can recognize its own
+/// times. `ExpiryList` exempts the times that are far away.
 final class HeldTimes {
     /// The range ends before the year 9999, which applications use for "never".
     static let range: Range<Int64> = (160 << 40)..<(224 << 40)
-    /// A band has room for the times up to the year 2109. Later times stay as they are.
+    /// A band covers the times up to the year 2109. Later times are not shifted.
     private static let bandWidth: Int64 = 1 << 42
     static let bands: [Range<Int64>] = stride(from: range.lowerBound, to: range.upperBound, by: Int(bandWidth)).map { $0..<$0 + bandWidth }
 
-    /// Does what `HPEXPIREAT key time GT|LT FIELDS count field…` does, but compares the times that the source has.
+    /// Does what `HPEXPIREAT key time GT|LT FIELDS count field…` does, but compares the true times instead of the held ones.
     static let comparingScript: String = """
         local function released(time)
           if time == -1 then return math.huge end
@@ -31,19 +31,19 @@ final class HeldTimes {
 
     let isHolding: Bool
     var band: Range<Int64> = HeldTimes.bands[0]
-    /// A field's time was too late for the band, so it looks earlier than the held ones.
+    /// Whether a field's time was too late to be held. Such a time looks earlier than the held ones.
     var hasLateFields: Bool = false
     private(set) var hasHeldKeys: Bool = false
     private(set) var hasHeldFields: Bool = false
 
     init(isHolding: Bool) { self.isHolding = isHolding }
 
-    /// Both are in milliseconds since 1970.
+    /// Returns the argument to write for `time`, shifted into the band if times are held. Both are in milliseconds since 1970.
     func word(_ time: Int64, isOfField: Bool = false) -> Bytes {
         guard isHolding else { return Bytes(word: max(time, 1)) }
         guard time < band.count else {
             if isOfField, time < Self.range.upperBound { hasLateFields = true }
-            // No time of the source may look like a held one.
+            // A true time must not fall into the range of held times.
             return Bytes(word: Self.range ~= time ? Self.range.lowerBound - 1 : time)
         }
         if isOfField { hasHeldFields = true } else { hasHeldKeys = true }

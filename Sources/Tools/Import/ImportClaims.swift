@@ -7,9 +7,9 @@ import DecreeRows
 import DecreeSharding
 import Foundation
 
-/// The list of a cluster's imports that hold times. It is a key of the cluster, since they may run on different machines.
+/// The imports of a cluster that hold times (see `HeldTimes`). The list is a key of the cluster, since they may run on different machines.
 ///
-/// A held time belongs to one import: two imports share a band only if their sources have different slots of one Redis Cluster.
+/// Each held time belongs to one import: two imports share a band only if their sources have different slots of one Redis Cluster.
 struct ImportClaims {
     struct Claim: Codable, Hashable {
         let id: String
@@ -32,8 +32,8 @@ struct ImportClaims {
     }
 
     private static let name = Bytes(word: ImportWriter.markerName + "claims")
-    /// The key is a list of pieces of JSON, since the cluster may take only short values. The arguments are the old pieces' count, the old
-    /// pieces and the new ones.
+    /// Replaces the claims if they are unchanged. The key is a list of chunks of JSON, since the cluster may accept only short values. The
+    /// arguments are the number of old chunks, the old chunks and the new ones.
     private static let compareAndSet: String = """
         local last = 1 + tonumber(ARGV[1])
         if table.concat(redis.call('LRANGE', KEYS[1], 0, -1)) ~= table.concat(ARGV, '', 2, last) then return 0 end
@@ -42,13 +42,13 @@ struct ImportClaims {
         return 1
         """
 
-    /// The imports of one process take turns, so that none has to try again.
+    /// Serializes the imports of one process, so that they do not make each other retry.
     private static let turns = NSLock()
 
     let key: Bytes
     private let target: ImportTarget
 
-    /// Without `key`, it looks for the list in all shards, since the first shard may have become another one.
+    /// Without `key`, it looks for the list in all shards, since a different shard may be the first by now.
     init(_ target: ImportTarget, key: Bytes?) throws {
         self.target = target
         let keys: [Bytes] = key.map { [$0] } ?? target.keyInEachShard(named: Self.name)
@@ -59,7 +59,7 @@ struct ImportClaims {
 
     func all() throws -> [Claim] { try change { $0 } }
 
-    /// Enters the import unless it is in the list, and returns its band.
+    /// Adds the import to the list unless it is there already, and returns its band.
     func claim(for state: ImportState) throws -> Range<Int64> {
         try change { claims in
             if let own = claims.first(where: { $0.id == state.id }) { return own.band }
@@ -88,7 +88,7 @@ struct ImportClaims {
         }
     }
 
-    /// No import joins a band whose times are being released, since the release would not know of it.
+    /// Chooses a band. No import joins a band whose times are being released, since the release would not know about it.
     private static func band(for state: ImportState, beside others: [Claim]) throws(ExitFailure) -> Range<Int64> {
         let wanted: [Range<Int64>] = state.band.map { [$0] } ?? HeldTimes.bands
         for band in wanted where others.allSatisfy({ $0.band != band || $0.phase == .writing && $0.isInCluster(of: state.share) }) {
@@ -98,7 +98,7 @@ struct ImportClaims {
         throw .configuration("this import can't run beside those of \(sources): first end one of them with --cut-over or --abandon")
     }
 
-    /// Returns the other imports that still hold times in the band.
+    /// Marks the import as finishing. Returns the other imports that still hold times in the band.
     func beginRelease(of id: String, in band: Range<Int64>) throws -> [Claim] {
         try change { claims in
             if let own = claims.firstIndex(where: { $0.id == id }) { claims[own].phase = .finishing }
@@ -106,7 +106,7 @@ struct ImportClaims {
         }
     }
 
-    /// Returns the primaries of the source's Redis Cluster that have no finished import.
+    /// Marks the import as finished. Returns the primaries of the source's Redis Cluster that have no finished import.
     func finish(_ state: ImportState) throws -> [SlotShare.Primary] {
         try change { claims in
             guard let own = claims.firstIndex(where: { $0.id == state.id }) else { return [] }
@@ -122,7 +122,8 @@ struct ImportClaims {
 
     func remove(_ id: String) throws { try change { claims in claims.removeAll { $0.id == id } } }
 
-    /// `body` runs again if another import was faster, or if a reply is lost. It may then meet its own change.
+    /// Updates the claims by compare-and-set. `body` runs again if another import was faster, or if a reply is lost. In the latter case it
+    /// may see its own change.
     private func change<Value>(_ body: (inout [Claim]) throws -> Value) throws -> Value {
         Self.turns.lock()
         defer { Self.turns.unlock() }

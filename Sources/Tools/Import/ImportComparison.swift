@@ -11,12 +11,12 @@ final class ImportComparison {
     private struct Asked {
         let key: RDBFileReader.Key
         let question: ValueComparison.Question
-        /// The key's last question, about its expiry.
+        /// Whether this is the key's last question, the one about its expiry.
         let isLast: Bool
     }
 
     private static let linesMax: Int = 100
-    /// To name the keys that only the cluster has, the hashes of so many of the source's are in memory at a time.
+    /// The most hashes of source keys that are in memory at a time, while looking for keys that only the cluster has.
     private static let hashesMax: Int = 2_000_000
 
     private let target: ImportTarget
@@ -28,7 +28,7 @@ final class ImportComparison {
     private var difference: String?
     private var differenceCount: Int = 0
     private var keyCount: Int = 0
-    /// The cluster has held times or markers.
+    /// Whether the cluster still has held times or markers of an import.
     private(set) var isUnfinished: Bool = false
     /// How many of the source's keys each database of the cluster has, without those that may expire before they are counted.
     private var foundCounts: [UInt64: Int64] = [:]
@@ -38,7 +38,7 @@ final class ImportComparison {
         self.allowsOtherKeys = allowsOtherKeys
     }
 
-    /// Takes the files of each server.
+    /// Returns whether the cluster matches the source. `sources` has the files of each server.
     func run(_ sources: [[SourceFile]]) throws -> Bool {
         let files: [SourceFile] = try sources.map(Self.snapshot)
         let whole: Int = files.reduce(0) { $0 + $1.byteCount }
@@ -83,7 +83,7 @@ final class ImportComparison {
 
     private func compare(_ key: RDBFileReader.Key, _ reader: inout RDBFileReader, hasExactTimes: Bool) throws {
         keyCount += 1
-        // Before version 10, a replica's TTLs count from when it gets a command.
+        // Before RDB version 10, a replica's TTLs count from when it receives a command.
         var value = ValueComparison(
             key: key.name, toleranceMilliseconds: reader.version < 10 || !hasExactTimes ? 60_000 : 0)
         let hasDatabase: Bool = key.database < Database.count
@@ -154,7 +154,7 @@ final class ImportComparison {
                     return hash % passCount == pass && !hashes.contains(hash) && $0.firstRange(of: marker) == nil
                 }
                 for (key, reply) in zip(others, try target.ask(others.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)) {
-                    // A held key may have expired in the source, whose deletion is on its way.
+                    // A held key may have expired in the source, and its deletion may not have arrived yet.
                     guard case .integer(let time) = reply, time == -1 || HeldTimes.released(time) > ValueComparison.now else { continue }
                     report(ImportRequest.subject(key: key, in: database.number), "is only in the cluster")
                 }

@@ -3,11 +3,11 @@ import DecreeClusterFile
 import DecreeRows
 import DecreeSharding
 
-/// Takes an import's markers, held times and claim out of the cluster. Each step bears being repeated.
+/// Removes an import's markers, held times and claim from the cluster. Each step is idempotent.
 struct ImportEnding {
     let target: ImportTarget
 
-    /// Returns the primaries of the source's Redis Cluster that are not cut over yet.
+    /// Completes the writer's import. Returns the primaries of the source's Redis Cluster that are not cut over yet.
     func finish(_ writer: ImportWriter) throws -> [SlotShare.Primary] {
         let claims = try ImportClaims(target, key: writer.state.claimsKey)
         if writer.state.phase != .finished {
@@ -31,14 +31,14 @@ struct ImportEnding {
             throw ExitFailure.configuration("\(folder.path) has an import of \(state.source) into \(state.cluster): name another --data")
         }
         let claims = try ImportClaims(target, key: state.claimsKey)
-        // If this command is interrupted, the import must not go on without its markers.
+        // Record the loss first, so that the import can't resume without its markers if this command is interrupted.
         var lost: ImportState = state
         lost.hasLostKeys = true
         try folder.save(lost)
         try abandon(state.id, holding: state.phase == .finished ? nil : state.heldRange, claims)
     }
 
-    /// Returns false if there is no such claim.
+    /// Abandons the imports whose claims match. Returns false if there is none.
     func abandonClaims(where isMeant: (ImportClaims.Claim) -> Bool) throws -> Bool {
         let claims = try ImportClaims(target, key: nil)
         let found: [ImportClaims.Claim] = try claims.all().filter(isMeant)

@@ -3,18 +3,18 @@ import DecreeStatus
 import Foundation
 import Synchronization
 
-/// The files of an import that is under way: its state, and what a running source has sent. One process at a time uses them.
+/// The files of a running import: its state, and what a live source has sent. One process at a time uses them.
 final class ImportFolder {
     private static let lockName: String = "import.lock"
     private static let requestName: String = "cut-over.lock"
 
-    /// One thread's test of a lock would look like a holder to another thread.
+    /// Serializes `isLocked`. It briefly takes the lock that it tests, which another thread would mistake for an owner.
     private static let probing = Mutex<Void>(())
 
     let path: String
 
     private var lock: Int32 = -1
-    /// Held by a process that waits for the cut-over. A lock ends with its process, so no request is left behind.
+    /// Locked by a process that waits for the cut-over. The lock ends with its process, so no stale request remains.
     private var request: Int32 = -1
 
     var snapshotPath: String { path + "/snapshot.rdb" }
@@ -24,7 +24,7 @@ final class ImportFolder {
     private var lockPath: String { "\(path)/\(Self.lockName)" }
     private var requestPath: String { "\(path)/\(Self.requestName)" }
 
-    /// Two files take turns, since the former one counts until the state names the next.
+    /// Scans alternate between two files, since the previous one stays valid until the state names the next scan.
     func digestsPath(ofScan number: Int) -> String { "\(path)/digests-\(number % 2)" }
 
     init(_ path: String) throws(ExitFailure) {
@@ -35,13 +35,13 @@ final class ImportFolder {
 
     deinit { for descriptor in [lock, request] where descriptor >= 0 { close(descriptor) } }
 
-    /// Returns false if another process has the folder.
+    /// Returns false if another process has locked the folder.
     func tryToLock() throws(ExitFailure) -> Bool {
         if lock < 0 { lock = try Self.opened(lockPath) }
         return flock(lock, LOCK_EX | LOCK_NB) == 0
     }
 
-    /// Returns once the other process has ended.
+    /// Asks the running import to cut over, and waits until its process has ended.
     func askForCutOver() throws(ExitFailure) {
         request = try Self.opened(requestPath)
         guard flock(request, LOCK_SH) == 0, flock(lock, LOCK_EX) == 0 else { throw OutputFile.failure("lock", lockPath) }
@@ -85,7 +85,7 @@ final class ImportFolder {
         try file.finish()
     }
 
-    /// Leaves files that are not an import's.
+    /// Deletes the import's data files. Its state and any unrelated files stay.
     func removeData() {
         let files: [String] = [
             snapshotPath, expiryListPath, digestsPath(ofScan: 0), digestsPath(ofScan: 1), ChangeSpool.originPath(in: path),

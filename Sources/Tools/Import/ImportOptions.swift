@@ -12,12 +12,13 @@ package struct ImportOptions: Sendable {
 
     package init() {}
 
-    /// With `--merge` alone, a node of a Redis Cluster stands for its own slots, so that each primary can have a command of its own.
+    /// Whether to import a whole Redis Cluster. With `--merge` alone, only the named node's slots are imported, so that each primary can be
+    /// imported by a separate command.
     var takesAllPrimaries: Bool { !merges || wantsAllPrimaries }
-    /// A cut-over ends the import that is there, whatever has begun it.
+    /// Whether to discard an existing import. With `--cut-over` it is finished instead, even if `--flush` is given too.
     var beginsAnew: Bool { flushes && !cutsOver }
 
-    /// Nil unless the folder has an import of one source with which the command goes on.
+    /// The saved state to resume. Nil unless the folder has a single-source import that this command continues.
     func state(in folder: ImportFolder) throws -> ImportState? {
         guard !beginsAnew, let state = try folder.readState() else { return nil }
         return state.phase != .finished || cutsOver ? state : nil

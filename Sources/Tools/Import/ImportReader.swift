@@ -10,7 +10,7 @@ struct ImportReader {
     let times: HeldTimes
     let refuse: (_ subject: String, _ reason: String) throws -> Void
 
-    /// What a first reading of a file has found.
+    /// The result of a first pass over a file.
     struct Survey {
         var keyCount: Int = 0
         var libraryCount: Int = 0
@@ -19,7 +19,7 @@ struct ImportReader {
         var refused: Set<Int> = []
     }
 
-    /// Reads the whole file, and refuses all that can be known to fail. Damage is reported first, since it can look like anything.
+    /// Reads the whole file, and refuses everything that is known to fail. Damage is reported first, since it can cause any other error.
     func survey(_ file: SourceFile, progress: (_ offset: Int) -> Void) throws -> Survey {
         var survey = Survey()
         var refusals: [(subject: String, reason: String)] = []
@@ -53,7 +53,7 @@ struct ImportReader {
         return foreign.map { "it has \($0)" } ?? problem
     }
 
-    /// Returns what it has left out at the file's end.
+    /// Calls `body` for each command from `start` on. Returns a description of what it skipped at the end of the file, if anything.
     @discardableResult
     private static func forEachCommand(of file: SourceFile, from start: Int, _ body: (CommandReader.Command) throws -> Void) throws
         -> String?
@@ -71,7 +71,7 @@ struct ImportReader {
         )
     }
 
-    /// `progress` gets the offset of each key and command.
+    /// Sends a file's keys, libraries and commands to `writer`. `progress` gets the offset of each.
     func read(_ file: SourceFile, part: Int, _ survey: Survey, into writer: ImportWriter, progress: (Int) -> Void) throws {
         let end: Int =
             try !file.hasSnapshot
@@ -100,7 +100,7 @@ struct ImportReader {
         }
     }
 
-    /// Passes on the commands that create the key which `reader` has just returned.
+    /// Calls `send` with the commands that create the key that `reader` has just returned.
     func read(_ key: RDBFileReader.Key, from reader: inout RDBFileReader, replaces: Bool, send: @escaping ([Bytes]) throws -> Void) throws {
         let start: RDBFileReader = reader
         try ValueRequests(key: key.name, expiresAt: key.expiresAt, times: times, send: send).write(replaces: replaces) { take in
@@ -110,9 +110,9 @@ struct ImportReader {
         }
     }
 
-    /// Nil if the command is refused.
+    /// The requests for one of the source's commands. Nil if the command is refused.
     func requests(for command: CommandReader.Command, part: Int) throws -> [ImportRequest]? {
-        // These commands come only with a migration of slots. Skipping them would not bring the keys back.
+        // These commands occur only during a slot migration. Skipping them would not bring the keys back.
         if limits.isMerging, ["RESTORE-ASKING", "CLUSTER", "TRIMSLOTS"].contains(command.words[0].uppercasedText) {
             throw SlotShare.moved(at: "the source")
         }

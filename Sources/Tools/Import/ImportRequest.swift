@@ -8,21 +8,21 @@ import DecreeSharding
 struct ImportRequest {
     enum Kind: Hashable {
         case usual
-        /// No other request is under way beside it: it uses another database, or a leader runs it as a script, which has little time.
+        /// Sent with no other request in flight: it uses another database, or the leader runs it as a script, which has a time limit.
         case alone
-        /// It concerns all shards, so no transaction can hold it. It bears being sent twice.
+        /// Affects all shards, so it can't be in a transaction. It is idempotent.
         case clusterWide(deletesKeys: Bool)
     }
 
     let position: ImportPosition
     let database: Database
     var words: [Bytes]
-    /// As the client names it. It decides on the shard.
+    /// The key as a client names it. It determines the shard.
     let key: Bytes
     var kind: Kind = .usual
-    /// Its further keys, as the cluster stores them.
+    /// The command's other keys, in their stored form.
     var otherKeys: [Key] = []
-    /// A script runs the command and drops its reply, which is too long for a transaction.
+    /// Whether to run the command in a script that discards its reply, because the reply is too long for a transaction.
     var dropsReply: Bool = false
 
     var storedKeys: [Key] { [database.stored(key)] + otherKeys }
@@ -42,7 +42,7 @@ struct ImportRequest {
     }
 }
 
-/// Says, without asking a node, whether a cluster can take a key or a command. Its methods throw `RequestError` with the reason.
+/// Checks, without asking a node, whether a cluster can take a key or a command. Its methods throw `RequestError` with the reason.
 struct ImportLimits {
     private static let commands: [String: DataCommand] = Dictionary(Catalog.commands.map { ($0.description.name.uppercased(), $0) }) { $1 }
 
@@ -122,7 +122,7 @@ struct ImportLimits {
         let parsed: ParsedCommand = try CopiedArguments(words).with { try parser.parse(command, $0, in: database) }
         let keys: [Key] = parsed.operation?.routedKeys.all ?? []
         try checkShard(of: keys)
-        // The keys of a pattern may lie in any lane.
+        // The keys that match a pattern may be in any of `ImportWriter`'s lanes.
         let needsScript: Bool = parsed.operation.map { $0.needsProcedure || $0.hasKeyPatterns } ?? false
         let isAlone: Bool = needsScript || keys.contains { Database(of: $0) != database }
         let key: Bytes = keys.first.map(Database.name) ?? words.dropFirst().first ?? []

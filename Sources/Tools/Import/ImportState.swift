@@ -1,15 +1,15 @@
 import DecreeRows
 
-/// Where a request comes from. The same source gives the same requests at the same positions in every run.
+/// A request's position in the source. The same source yields the same requests at the same positions in every run.
 struct ImportPosition: Codable, Hashable, Comparable {
-    /// Counts the source's files. The changes of a running server come after its snapshot. Each scan and each repair is a part too.
+    /// The index of the source's file. A running server's changes come after its snapshot. Each scan and each repair is a part too.
     var part: Int = 0
-    /// Of the key or the command in that part.
+    /// The byte offset of the key or command within that part.
     var offset: Int = 0
-    /// Counts the requests for that key or command, from 1.
+    /// The number of the request for that key or command, from 1.
     var index: Int = 0
 
-    /// Marks a request that is the import's own, and bears being sent twice.
+    /// The position of an idempotent request that the import generates itself.
     static let repeatable = ImportPosition()
 
     static func < (left: ImportPosition, right: ImportPosition) -> Bool {
@@ -26,13 +26,13 @@ extension ImportPosition {
     }
 }
 
-/// What an import has to know when it is run again.
+/// The saved state that an import needs in order to resume.
 struct ImportState: Codable, Hashable {
     enum Phase: String, Codable {
         /// `--flush` has yet to empty the cluster.
         case flushing
         case writing
-        /// All requests are done. The markers and the held times are left.
+        /// All requests are done. The markers still have to be removed, and the held times released.
         case finishing
         case finished
     }
@@ -43,7 +43,7 @@ struct ImportState: Codable, Hashable {
         let offset: Int
     }
 
-    /// The shards of the cluster at one time. Each has the name of a marker within its keys.
+    /// The cluster's shards at one time: the lowest key of each, and the name of a marker in its key range.
     struct Layout: Codable, Hashable {
         let lowerBounds: [Bytes]
         let markers: [Bytes]
@@ -58,64 +58,64 @@ struct ImportState: Codable, Hashable {
         }
     }
 
-    /// Keys may have expired in the cluster before their changes came. See `ExpiryRepair`.
+    /// A pending repair: keys may have expired in the cluster before their changes arrived. See `ExpiryRepair`.
     struct Repair: Codable, Hashable {
         /// The offset of the first change that may have missed its key, and the database that is selected there.
         let offset: Int
         var database: Int64
         var lapseCount: Int = 0
-        /// While keys are written again, the database with which the stream continues.
+        /// The database with which the stream continues. Set only while keys are being rewritten.
         var streamDatabase: Int64?
     }
 
-    /// Advice for an import that can't go on. `--flush` would also delete keys that no source has.
+    /// Advice for an import that can't continue. It qualifies `--flush`, which would also delete keys that no source has.
     static let beginAnew: String = "begin anew, with --flush if the cluster has only this source's keys, and otherwise after --abandon"
 
     /// Part of the markers' names.
     let id: String
     let source: String
     let cluster: String
-    /// The cluster may have other keys than the source's.
+    /// Whether the cluster may have other keys than the source's.
     let isMerging: Bool
     var phase: Phase
     /// The promoted replica that has taken the source's place.
     var promotedSource: String?
     var replication: Replication?
-    /// How many scans have ended, if the source takes no replica.
+    /// The number of completed scans. Nil unless the source forbids replication, and is scanned instead.
     var scanCount: Int?
-    /// What the source had of a Redis Cluster before its snapshot.
+    /// The source's slots in a Redis Cluster, read before its snapshot.
     var share: SlotShare?
     var hasMovedSlots: Bool?
     /// The `migrationCount` of a source outside a Redis Cluster, before its snapshot.
     var migrationCount: Int?
-    /// The key of `ImportClaims`, and the band that the import has got there.
+    /// The key of `ImportClaims`, and the band that the import claimed there.
     var claimsKey: Bytes?
     var band: Range<Int64>?
     var hasLateFields: Bool?
     /// Whether the `ExpiryList` has all keys with held times. Nil for an import without that list, which holds every time.
     var listsAllHeldKeys: Bool?
     var repair: Repair?
-    /// All requests up to here are done, and `database` is selected there. The markers say which later ones are.
+    /// All requests up to this position are done, and `database` is selected there. The markers record which later ones are done.
     var done = ImportPosition()
     var database: Int64 = 0
-    /// The newest is the last.
+    /// The shard layouts that the import has written under, oldest first.
     var layouts: [Layout] = []
-    /// Those that may have markers.
+    /// The databases that may have markers.
     var databases: Set<UInt8> = []
-    /// Whether a marker has to be in the cluster.
+    /// Whether the cluster must have at least one marker.
     var hasMarkers: Bool = false
     var hasLostKeys: Bool = false
     var holdsKeys: Bool = false
     var holdsFields: Bool = false
     /// Keys and commands that were left out, or have failed.
     var skippedCount: Int = 0
-    /// A request that has failed within its transaction, and has stopped the import. No later run meets it again.
+    /// Describes a request that failed inside its transaction and stopped the import. No later run sends it again.
     var failure: String?
 
     var isOfServer: Bool { replication != nil || scanCount != nil }
 
     func isOf(_ name: String) -> Bool { name == source || name == promotedSource }
 
-    /// Nil if no time is held. An import that release 0.3.0 has begun has no claim, and uses all bands as one.
+    /// The range of this import's held times, or nil if none is held. An import begun by release 0.3.0 has no claim, and uses all bands.
     var heldRange: Range<Int64>? { holdsKeys || holdsFields ? band ?? HeldTimes.range : nil }
 }

@@ -10,7 +10,7 @@ import DecreeRows
 import DecreeSharding
 import Foundation
 
-/// The cluster into which an import or a restore of keys writes. If a node fails, it goes on at another one.
+/// The cluster that an import or a key restore writes to. If a node fails, it fails over to another one.
 package final class ImportTarget {
     /// The error codes after which the same request may succeed.
     private static let passingErrors: Set<QueryError.Code?> = [
@@ -44,7 +44,7 @@ package final class ImportTarget {
 
     private var replySeconds: Int { 10 + 2 * Int(cluster.settings.requestTimeout.nanoseconds / 1_000_000_000) }
 
-    /// Accepts what the nodes accept.
+    /// A parser with the same limits as the cluster's nodes.
     var parser: CommandParser {
         var limits = GatewayLimits()
         limits.raiseToFitLargestValues(cluster.settings)
@@ -84,7 +84,7 @@ package final class ImportTarget {
         return bytes
     }
 
-    /// The replies to what `bytes` has made of so many requests. Throws if one of them is a passing error.
+    /// Reads the replies to `count` requests that `bytes(of:in:)` encoded. Throws if one of them is a transient error.
     func replies(_ count: Int, from client: NodeClient, seconds: Int? = nil) throws -> [Reply] {
         let all: [Reply] = try (0...count).map { _ in try client.reply(by: .now() + .seconds(seconds ?? replySeconds)) }
         let errors = all.compactMap(\.errorText).map(QueryError.init(reply:))
@@ -98,18 +98,18 @@ package final class ImportTarget {
         return Array(all.dropFirst())
     }
 
-    /// One attempt.
+    /// Sends the requests once, without retrying.
     func attempt(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
         let client: NodeClient = try client(0)
         client.send(Self.bytes(of: requests, in: database))
         return try replies(requests.count, from: client)
     }
 
-    /// For requests that bear being sent twice.
+    /// Sends the requests, and retries after a failure. They must be idempotent.
     func ask(_ requests: [[Bytes]], in database: Database) throws -> [Reply] { try retrying { _ in try attempt(requests, in: database) } }
 
-    /// For requests that no marker guards. Unless the node says what has become of them, it could carry them out later, after writes
-    /// at another node.
+    /// Sends requests that no marker guards. An unknown outcome is fatal instead of causing a failover, since the node could still execute
+    /// them after later writes through another node.
     func attemptWithoutLeaving(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
         let client: NodeClient = try client(0)
         client.send(Self.bytes(of: requests, in: database))
@@ -127,7 +127,7 @@ package final class ImportTarget {
         try retrying { _ in try attemptWithoutLeaving([words], in: database)[0] }
     }
 
-    /// In milliseconds since 1970. This machine's clock may be wrong, and must not make a key count as expired.
+    /// The cluster's time, in milliseconds since 1970. This machine's clock may be wrong, and must not make a key count as expired.
     package func time() throws -> Int64 {
         let reply = try ask([[Bytes(word: "TIME")]], in: .first)[0]
         let parts = reply.items.compactMap { $0.text.flatMap { UInt32($0) } }
@@ -172,7 +172,7 @@ package final class ImportTarget {
         }
     }
 
-    /// Passes on the names of stored keys. Sorted keys share the pages of a table.
+    /// Calls `body` with batches of key names, by database. The names are sorted, so that a batch touches few pages of a table.
     static func forEachPage(of keys: [Key], _ body: (_ names: [Bytes], Database) throws -> Void) throws {
         for (database, keys) in Dictionary(grouping: keys, by: Database.init(of:)) {
             let names: [Bytes] = keys.map(Database.name).sorted { $0.precedes($1) }

@@ -4,12 +4,12 @@ import DecreeRESP
 import DecreeRows
 import DecreeSharding
 
-/// Writes an import's requests exactly once and in their order, whichever process or node fails.
+/// Writes an import's requests exactly once and in order, whichever process or node fails.
 ///
-/// The requests of one shard and database form a lane. They go in transactions, each of which also writes its last position into the lane's
-/// marker, a hash within the shard's keys. A transaction watches its marker. After a failure the marker is changed and then read, so a
-/// transaction that is still on its way can no longer happen, and the marker says whether it has. Lanes that share a request go in one transaction
-/// across their shards.
+/// The requests for one shard and database form a *lane*. They are sent in transactions, each of which also writes its last position into
+/// the lane's *marker*, a hash key in that shard. Each transaction watches its marker. After a failure the writer *fences* the lane: it
+/// changes the marker and then reads it. A transaction that is still in flight can then no longer commit, and the marker shows whether it
+/// did. Lanes that share a request go into one cross-shard transaction.
 final class ImportWriter {
     private struct Lane: Hashable {
         let layout: Int
@@ -24,7 +24,7 @@ final class ImportWriter {
         var marks: [(lane: Lane, position: ImportPosition)] = []
     }
 
-    /// Nothing of these requests' transaction has happened.
+    /// Requests whose transaction was refused, and so had no effect.
     private typealias Refusal = (requests: [ImportRequest], reason: String)
 
     static let markerName: String = "decree-import:"
@@ -32,17 +32,17 @@ final class ImportWriter {
     private static let bytesMax: Int = 1 << 20
     private static let connectionsMax: Int = 8
 
-    /// Changes are saved before a request relies on them.
+    /// Changes to the state are saved before any request relies on them.
     var state: ImportState
     private var saved: (state: ImportState, time: ContinuousClock.Instant)
     private let folder: ImportFolder
     private let target: ImportTarget
     private let times: HeldTimes
-    /// Throws unless the import is to go on without the request.
+    /// Reports a request that the cluster refuses. Throws unless the import should skip it.
     private let refuse: (_ subject: String, _ reason: String) throws -> Void
     private var batch: [ImportRequest] = []
     private var size: (words: Int, bytes: Int) = (0, 0)
-    /// What the markers have said.
+    /// The last known position in each lane's marker.
     private var markers: [Lane: ImportPosition] = [:]
 
     private(set) var watch: ExpiryWatch?
@@ -91,7 +91,7 @@ final class ImportWriter {
         saved = (state, .now)
     }
 
-    /// Gets a band for the held times. It has to come before the first request is made.
+    /// Claims a band for the held times. Call it before creating the first request.
     func claimBand() throws {
         // A scan holds no times, but the claims also count the primaries of a Redis Cluster.
         guard times.isHolding || state.isOfServer else { return }
@@ -110,10 +110,10 @@ final class ImportWriter {
         watch = try ExpiryWatch(try ExpiryList(path: folder.expiryListPath, isNew: state.layouts.isEmpty, band: band), target)
     }
 
-    /// Long work without requests has to call this now and then.
+    /// Holds the times of keys that expire soon. Long work that sends no requests must call this regularly.
     func reviewTimes() throws { try watch?.review(for: self) }
 
-    /// In the stream, a key that leaves for another primary looks like any deleted key.
+    /// Throws if the source's slots have changed or are migrating. In the stream, a key that moves to another primary looks deleted.
     func checkSlots(_ current: SlotShare?, of server: SourceServer) throws {
         if let current, !current.isMigrating, current.slots == state.share?.slots { return state.share = current }
         state.hasMovedSlots = true
@@ -121,7 +121,7 @@ final class ImportWriter {
         throw SlotShare.moved(at: server.address.description)
     }
 
-    /// All requests before this position have been added, and none is waiting.
+    /// Records that all requests before `position` are done. None of them may still be waiting in the batch.
     func reached(_ position: ImportPosition, database: Int64) throws {
         if state.done < position {
             state.done = position
@@ -142,7 +142,7 @@ final class ImportWriter {
         if request.kind == .alone { try flush() }
     }
 
-    /// No marker records such a request, so the state does: it is repeated only while nothing has come after it.
+    /// Sends a cluster-wide request. No marker records it, so the state does: it is repeated only if nothing was sent after it.
     private func send(clusterWide request: ImportRequest, deletesKeys: Bool) throws {
         if deletesKeys {
             if let other = try ImportClaims(target, key: state.claimsKey).all().first(where: { $0.id != state.id }) {
@@ -173,7 +173,7 @@ final class ImportWriter {
         try reached(last.position, database: Int64(last.database.number))
     }
 
-    /// Sends requests at once, ahead of those that `add` has collected.
+    /// Sends requests immediately, ahead of those that `add` has collected.
     func write(_ requests: [ImportRequest]) throws {
         var rest: [ImportRequest] = requests
         var uncertain: [Lane] = []
@@ -187,7 +187,7 @@ final class ImportWriter {
         }), let (refused, reason) = refusal {
             rest.removeAll(where: isDone)
             if refused.count > 1 {
-                // The transaction as a whole was too much.
+                // The transaction was refused as a whole, so split it.
                 try write(Array(rest.prefix(rest.count / 2)))
                 return try write(Array(rest.dropFirst(rest.count / 2)))
             }
@@ -200,7 +200,7 @@ final class ImportWriter {
         }
     }
 
-    /// The lanes of the requests that span shards. Separate transactions would not keep their order.
+    /// The lanes of the requests that span shards. They share one transaction, since separate ones would not keep the order.
     private func joinedLanes(of requests: [ImportRequest]) -> Set<Lane> {
         let layout: Int = state.layouts.count - 1
         var joined: Set<Lane> = []
@@ -234,7 +234,7 @@ final class ImportWriter {
                 let watch: [Bytes] = [Bytes(word: "WATCH")] + transaction.marks.map { marker($0.lane) }
                 client.send(ImportTarget.bytes(of: [watch], in: transaction.database))
             }
-            // A `WATCH` that came late would miss the fence. So its answer comes first.
+            // Wait for the reply to `WATCH` before sending the transaction. A delayed `WATCH` would miss the fence.
             for (_, client) in wave {
                 if let error = try target.replies(1, from: client)[0].errorText { throw ExitFailure.unavailable("WATCH fails: \(error)") }
             }
@@ -263,7 +263,7 @@ final class ImportWriter {
             for (mark, former) in zip(transaction.marks, results.dropFirst(requests.count)) { try note(former, of: mark.lane) }
             for mark in transaction.marks { markers[mark.lane] = mark.position }
             state.hasMarkers = true
-            // A change may fail because its key has expired here. The repair replaces its keys.
+            // A change may fail because its key expired in the cluster. The repair rewrites such keys, so the error is ignored.
             try watch?.checkLapse(of: self)
             if let repair = state.repair, repair.streamDatabase == nil, state.done.part >= ChangeFollower.firstPart { return nil }
             for case (let request, .error(let text)) in zip(requests, results) {
@@ -278,7 +278,7 @@ final class ImportWriter {
         guard let index = replies.firstIndex(where: { $0.errorText != nil }), let text = replies[index].errorText else {
             throw QueryError("a marker was changed meanwhile")
         }
-        // A split may have come in between. The retry asks for the shards again.
+        // A shard may have been split meanwhile. The retry fetches the shards again.
         if QueryError(reply: text).code == .crossshard {
             splitCount += 1
             if splitCount < 20 { throw QueryError(reply: text) }
@@ -286,7 +286,7 @@ final class ImportWriter {
         return (1...requests.count ~= index ? [requests[index - 1]] : requests, text)
     }
 
-    /// The state has to name every marker before it is written, and say that times are held.
+    /// Saves the state before requests are sent. It has to name every marker before that is written, and record that times are held.
     private func prepare(for requests: [ImportRequest]) throws {
         let before: ImportState = state
         let shards: [ShardDescription] = target.cluster.owners
@@ -314,7 +314,7 @@ final class ImportWriter {
 
     private func position(_ lane: Lane) -> [Bytes] { [Bytes(word: "HGET"), marker(lane), Bytes(word: "position")] }
 
-    /// A marker never goes back.
+    /// Records the position that was read from a lane's marker. A marker never moves backwards, so it throws if this one has.
     private func note(_ reply: Reply, of lane: Lane) throws {
         let position: ImportPosition? = reply.bulk.flatMap(ImportPosition.init(text:))
         guard let known = markers[lane], position.map({ $0 < known }) ?? true else { return markers[lane] = position }

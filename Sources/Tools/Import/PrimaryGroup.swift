@@ -1,22 +1,23 @@
 import Foundation
 import Synchronization
 
-/// Keeps the imports of a Redis Cluster's primaries in step. Each has a thread. They begin to write together, and stop following together.
+/// Synchronizes the imports of a Redis Cluster's primaries, each on its own thread. They start writing and stop following together.
 final class PrimaryGroup: Sendable {
     struct Member: Sendable {
         let group: PrimaryGroup
         let index: Int
 
-        /// Returns once the cluster is known to take the snapshots of all primaries.
+        /// Waits until it is known that the cluster can take the snapshots of all primaries.
         func waitForStart() {
             group.change { $0.ready.insert(index) }
             group.start.wait()
         }
 
-        /// Another primary may be cut over already, so this one has to end too.
+        /// True once all primaries were quiet. Another primary may then be cut over already, so this one has to end too.
         var isEnding: Bool { group.progress.withLock { $0.quiet.count == group.count } }
 
-        /// Returns whether all primaries have been quiet at once. One quiet primary does not show that the application has stopped.
+        /// Reports this primary's state, and returns whether all were quiet at the same time. One quiet primary does not show that the
+        /// application has stopped.
         func report(isQuiet: Bool) -> Bool {
             group.progress.withLock { progress in
                 if isQuiet { progress.quiet.insert(index) } else if progress.quiet.count < group.count { progress.quiet.remove(index) }
@@ -24,7 +25,7 @@ final class PrimaryGroup: Sendable {
             }
         }
 
-        /// A success has the number of skipped keys and commands.
+        /// Records this member's result. A success has the number of skipped keys and commands.
         func end(_ result: Result<Int, any Error>) {
             if case .success = result { _ = report(isQuiet: true) }
             group.change { progress in
@@ -40,7 +41,7 @@ final class PrimaryGroup: Sendable {
         var results: [Result<Int, any Error>] = []
     }
 
-    /// The folder that has those of the primaries.
+    /// The parent folder of the primaries' folders.
     let folder: String
     private let count: Int
     private let progress = Mutex<Progress>(Progress())
@@ -57,13 +58,14 @@ final class PrimaryGroup: Sendable {
         changes.signal()
     }
 
-    /// Throws the first failure, but only when no member is at work any more.
+    /// Waits until every member is ready or has ended, and only then throws the first failure.
     func waitUntilReady() throws {
         while progress.withLock({ $0.ready.count }) < count { changes.wait() }
         for result in progress.withLock({ $0.results }) { _ = try result.get() }
     }
 
-    /// Returns the number of skipped keys and commands. It throws at the first failure: the end of the process interrupts the other members.
+    /// Starts the members, and returns the number of keys and commands that they skipped. Throws at the first failure: the process's exit
+    /// then interrupts the other members.
     func run() throws -> Int {
         for _ in 0..<count { start.signal() }
         while true {

@@ -4,12 +4,12 @@ import DecreeSharding
 import DecreeStatus
 import Foundation
 
-/// Imports a whole Redis Cluster. Each primary has an import with `--merge`, in a folder within the command's own.
+/// Imports a whole Redis Cluster. Each primary gets its own import with `--merge`, in a subfolder of `--data`.
 struct RedisClusterImport {
     /// The file `primaries.json`. It is written before any key.
     private struct Record: Codable {
         var primaries: [SlotShare.Primary]
-        /// The IDs of all nodes, by which the Redis Cluster is known again.
+        /// The IDs of all nodes, which identify the Redis Cluster in a later run.
         var nodes: [String]
         var isFinished: Bool = false
     }
@@ -22,10 +22,10 @@ struct RedisClusterImport {
     private let options: ImportOptions
     private let isNew: Bool
     private var record: Record
-    /// An earlier run has cut over some primaries. The others were quiet then, and following only them would lose changes.
+    /// Whether an earlier run cut over some primaries. The others were quiet then, and following only them would lose changes.
     private var isEnding: Bool = false
 
-    /// Nil unless the folder has such an import, or one has to begin. The folder is locked.
+    /// Nil unless the folder has an import of a Redis Cluster, or one has to begin. The caller has locked the folder.
     init?(_ seed: SourceServer, _ folder: ImportFolder, _ target: ImportTarget, _ options: ImportOptions) throws {
         self.seed = seed
         self.folder = folder
@@ -46,7 +46,7 @@ struct RedisClusterImport {
         isNew = true
     }
 
-    /// Replicas may have been promoted since the last run.
+    /// Looks up the primaries again, since replicas may have been promoted since the last run.
     private mutating func findPrimaries() throws {
         guard let share = try seed.share(), share.nodes.contains(where: record.nodes.contains) else {
             throw Self.unfinished(record, in: folder)
@@ -63,7 +63,7 @@ struct RedisClusterImport {
                 + "name another --data, or end that one with --cut-over or --abandon")
     }
 
-    /// Throws if the folder's import is of another source. A server that does not answer may be one of its nodes.
+    /// Throws if the folder's import is of another source. A server that does not answer is accepted, since it may be one of the nodes.
     static func check(_ source: ClusterImport.Source, fits folder: ImportFolder) throws {
         guard let record: Record = try? ImportFolder.read(folder.primariesPath) else { return }
         if case .server(let server) = source {
@@ -92,7 +92,7 @@ struct RedisClusterImport {
         for part in try parts(of: folder) { part.remove() }
     }
 
-    /// Returns the number of skipped keys and commands.
+    /// Runs the imports of all primaries. Returns the number of skipped keys and commands.
     mutating func run() throws -> Int {
         printNow("imports the Redis Cluster of the primaries \(SlotShare.list(record.primaries))")
         if isEnding, !record.isFinished { printNow("ends the cut-over that was interrupted. It copies no changes that came after it") }
@@ -113,7 +113,7 @@ struct RedisClusterImport {
         let skippedCount: Int = try group.run()
         record.isFinished = true
         try OutputFile.write(JSONText.of(record), to: folder.primariesPath)
-        // The process that has asked finds the result in the folder.
+        // If another process requested the cut-over, keep the folder: that process reads the result from it.
         if options.cutsOver || !folder.isCutOverAskedFor {
             try Self.remove(from: folder)
             folder.remove()

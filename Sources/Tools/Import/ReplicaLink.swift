@@ -6,7 +6,7 @@ import DecreeRESPWriter
 import Foundation
 import Synchronization
 
-/// Receives a server's changes into a spool, on a thread of its own. It connects again after a break, also to a replica that has been promoted.
+/// Receives a server's changes into a spool, on its own thread. After a disconnect it reconnects, if necessary to a promoted replica.
 final class ReplicaLink: Sendable {
     struct Status {
         var server: SourceServer
@@ -14,7 +14,7 @@ final class ReplicaLink: Sendable {
         var replicas: [SourceServer] = []
         /// Why there is no connection.
         var trouble: String?
-        /// The link has ended for good.
+        /// The error that ended the link permanently.
         var failure: ExitFailure?
     }
 
@@ -23,7 +23,7 @@ final class ReplicaLink: Sendable {
 
     var server: SourceServer { status.withLock { $0.server } }
 
-    /// `stream` is the connection that has brought the snapshot.
+    /// `stream` is the connection that delivered the snapshot.
     init(_ server: SourceServer, _ replication: ImportState.Replication, spool: ChangeSpool, stream: ReplicationStream?) {
         self.spool = spool
         status = Mutex(Status(server: server, replication: spool.newOrigin ?? replication))
@@ -44,7 +44,7 @@ final class ReplicaLink: Sendable {
         do { return try resumed(at: server) } catch {
             let known: Status = status.withLock { $0 }
             guard let promoted = known.replicas.first(where: { $0.failoverOffset(of: known.replication.id) != nil }) else { throw error }
-            // The source may yet come back with the changes that this replica lacks.
+            // Unless the source's own error is final, keep retrying: it may come back with the changes that this replica lacks.
             do { return try resumed(at: promoted) } catch let refusal {
                 throw error is ExitFailure ? refusal : QueryError("\(error). \(refusal)")
             }
@@ -64,7 +64,7 @@ final class ReplicaLink: Sendable {
             next = offset
         }
         let (stream, answer) = try server.synchronize(id: replication.id, from: next)
-        // A source that has restarted may be empty, so a new copy is the operator's decision.
+        // A source that restarted may be empty, so the operator has to decide about a new copy.
         guard answer.first == "CONTINUE" else {
             throw ExitFailure.unavailable(
                 "\(server.address) no longer has the changes that the import lacks: it has restarted, or its repl-backlog-size is too small. "
@@ -81,7 +81,8 @@ final class ReplicaLink: Sendable {
         return stream
     }
 
-    /// A former primary goes on sending pings and the messages of Sentinels, which its promoted replica lacks.
+    /// Whether the last bytes of the spool change no data. A former primary keeps sending pings and Sentinel messages, which its promoted
+    /// replica lacks.
     private func hasNoChange(inLast byteCount: Int) -> Bool {
         var reader = CommandReader(name: "the source's stream", at: spool.end - byteCount, read: spool.bytes)
         while let commands = try? reader.next() {
@@ -95,8 +96,8 @@ final class ReplicaLink: Sendable {
         var acknowledgeAt: ContinuousClock.Instant = .now
         var askAt: ContinuousClock.Instant = .now
         while heardAt.duration(to: .now) < .seconds(SourceServer.silenceSecondsMax) {
-            // The server drops a silent replica. But an import can't take over, so it acknowledges no change: `FAILOVER` would choose
-            // it, and `WAIT` would count it.
+            // The server drops a silent replica, so acknowledge, but always offset 0. An import can't take over, and otherwise `FAILOVER`
+            // would choose it, and `WAIT` would count it.
             if acknowledgeAt <= .now {
                 stream.client.send(Reply.request(["REPLCONF", "ACK", "0"]))
                 acknowledgeAt = .now + .milliseconds(500)

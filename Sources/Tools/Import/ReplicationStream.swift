@@ -6,12 +6,12 @@ import Synchronization
 /// What a server sends after `PSYNC`.
 final class ReplicationStream: Sendable {
     let client: NodeClient
-    /// What has come behind the last line, or behind the snapshot.
+    /// Bytes that were received after the last line or the snapshot, and are not consumed yet.
     private let pending = Mutex<Bytes>([])
 
     init(_ client: NodeClient) { self.client = client }
 
-    /// Nil if nothing comes in time.
+    /// The next received bytes. Nil if none arrive in time.
     func bytes(within time: DispatchTimeInterval) throws(QueryError) -> Bytes? {
         let early: Bytes = pending.withLock { exchange(&$0, with: []) }
         return early.isEmpty ? try client.receive(by: .now() + time) : early
@@ -22,7 +22,7 @@ final class ReplicationStream: Sendable {
         return bytes
     }
 
-    /// Skips empty lines.
+    /// Reads the next line that is not empty.
     func line() throws(QueryError) -> String {
         var line: Bytes = []
         var rest: ArraySlice<UInt8> = []
@@ -35,7 +35,7 @@ final class ReplicationStream: Sendable {
         return String(decoding: line, as: UTF8.self)
     }
 
-    /// A snapshot comes after its length. One that is saved straight into the connection ends with a mark instead.
+    /// Passes the snapshot's bytes to `take`. A snapshot is preceded by its length, or with diskless replication ends with a delimiter.
     func readSnapshot(_ take: (Bytes) throws -> Void) throws {
         let header: String = try line()
         if header.hasPrefix("$EOF:") {

@@ -4,11 +4,11 @@ import DecreeClusterFile
 import DecreeProcesses
 import Foundation
 
-/// Follows a server that takes no replica: it scans it again and again, and writes what has changed.
+/// Follows a server that forbids replication, by scanning it repeatedly and writing what has changed.
 ///
-/// No time is held. If a key expires in the cluster although the source has renewed it, the next scan writes the whole key.
+/// No expiry time is held. If a key expires in the cluster although the source renewed it, the next scan writes the whole key.
 struct ScanFollower {
-    /// What was known when a scan began.
+    /// The time and the source's write counter when a scan began.
     struct Start {
         let time: ContinuousClock.Instant = .now
         /// Changes with each write. Nil if the server does not count its writes.
@@ -40,7 +40,8 @@ struct ScanFollower {
         unlink(folder.snapshotPath)
     }
 
-    /// Returns once the cut-over is wanted, and the source has taken no write since a scan began. `first` is that of this run's first scan.
+    /// Follows the source until the cut-over is requested, and the source has had no write since a scan began. `first` is the start of this
+    /// run's first scan.
     func follow(_ cutOver: CutOver, first: Start?) throws {
         var digests = try SourceDigests(path: folder.digestsPath(ofScan: scanCount))
         var writeMark: String? = first?.writeMark

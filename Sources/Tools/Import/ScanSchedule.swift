@@ -1,6 +1,6 @@
-/// Says when an import asks a source for changes. The longer the source has been idle, the rarer that gets: hosted servers bill each command.
+/// Decides when an import asks a source for changes. The longer the source is idle, the less often: hosted servers bill each command.
 ///
-/// A poll reads the source's count of writes. A source without such a count has to be scanned to find out.
+/// A poll reads the source's write counter. A source without one has to be scanned instead.
 package struct ScanSchedule {
     package typealias Instant = ContinuousClock.Instant
 
@@ -9,7 +9,7 @@ package struct ScanSchedule {
     private var scannedAt: Instant
     private var scanDuration: Duration = .zero
 
-    /// The source rests at least this many times as long as its last scan has taken.
+    /// The pause after a scan is at least this many times the scan's duration.
     private static let restFactor: Int = 4
     private static let pollIntervalMin: Duration = .seconds(1)
     private static let pollIntervalMax: Duration = .seconds(60)
@@ -26,7 +26,7 @@ package struct ScanSchedule {
         return now - polledAt >= max(isCuttingOver ? .zero : rest, Self.pollIntervalMin)
     }
 
-    /// Whether a source that counts no writes has to be scanned. Each scan that finds nothing doubles the interval.
+    /// Whether a source without a write counter is due for a scan. Each scan that finds nothing doubles the interval.
     package func isScanDue(at now: Instant) -> Bool { now - scannedAt >= min(scannedAt - changedAt, Self.scanIntervalMax) }
 
     package mutating func notePoll(at now: Instant) { polledAt = now }

@@ -1,7 +1,7 @@
 import DecreeClusterFile
 import DecreeHashing
 
-/// The part of a Redis Cluster that a source has, as `CLUSTER NODES` describes it.
+/// A source's hash slots in a Redis Cluster, and the other primaries, parsed from `CLUSTER NODES`.
 struct SlotShare: Codable, Hashable {
     struct Primary: Codable, Hashable {
         let address: String
@@ -24,7 +24,7 @@ struct SlotShare: Codable, Hashable {
 
     var primaries: [Primary] { others + (own.map { [$0] } ?? []) }
 
-    /// A line is `id host:port@bus,hostname flags primary ping pong epoch link slots…`. A slot that migrates stands in brackets.
+    /// Each line is `id host:port@bus,hostname flags primary ping pong epoch link slots…`. A migrating slot is in brackets.
     init?(nodes text: String) {
         let lines: [[Substring]] = text.split(whereSeparator: \.isNewline).map { $0.split(separator: " ") }
         guard lines.allSatisfy({ $0.count >= 8 }), let own = lines.first(where: { $0[2].split(separator: ",").contains("myself") }) else {
@@ -58,7 +58,7 @@ struct SlotShare: Codable, Hashable {
 
     static func list(_ primaries: [Primary]) -> String { primaries.map(\.address).sorted().joined(separator: ", ") }
 
-    /// The former owner of a key deletes it, and the new owner creates it. Their imports write these two changes in any order.
+    /// The error for moved slots. A key's old owner deletes it and its new owner creates it, and their imports write this in any order.
     static func moved(at source: String) -> ExitFailure {
         .configuration(
             "slots of a Redis Cluster have moved to or from \(source), so keys may be missing. "

@@ -10,9 +10,9 @@ struct SourceDigests {
         let expiresAt: Int64
     }
 
-    /// The server's `run_id`. Empty if it names none.
+    /// The server's `run_id`. Empty if it reports none.
     var runID: Bytes = []
-    /// The ID of the scan's connection, or 0. A server counts these from its start.
+    /// The ID of the scan's connection, or 0. A server numbers its connections from startup, so a lower ID reveals a restart.
     var clientID: Int64 = 0
     /// The source of each library, by its name.
     var libraries: [Bytes: Bytes] = [:]

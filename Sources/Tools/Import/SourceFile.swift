@@ -1,4 +1,4 @@
-// Several modules include the headers of `timespec` and `stat`, and the compiler may assign their fields to these.
+// Several modules include the headers of `timespec` and `stat`, and the compiler may attribute their fields to these modules.
 import CDispatch
 import CoreFoundation
 import DecreeClient
@@ -7,15 +7,15 @@ import DecreeRDB
 import DecreeRows
 import Foundation
 
-/// An open file, as long as it was when it was opened. Its name may go meanwhile, as when Redis saves again.
+/// An open file, with the size that it had when it was opened. It may be unlinked meanwhile, as when Redis saves again.
 final class SourceFile: RDBSource {
     let name: String
     let byteCount: Int
-    /// Differs for another file, and after a change.
+    /// The size and modification time, which identify the file and its version.
     let identity: String
-    /// Known once the snapshot has been read.
+    /// The database that is selected where the replication stream begins. Known once the snapshot has been read.
     private(set) var streamDatabase: Int64 = 0
-    /// A crash may have cut off the last file of an AOF, but no other one.
+    /// Whether this is the last file of an AOF. Only that one may have been truncated by a crash.
     private(set) var isLast: Bool = true
     /// False if the expiry times have been computed from TTLs.
     var hasExactTimes: Bool = true
@@ -23,7 +23,7 @@ final class SourceFile: RDBSource {
 
     /// `name` is what messages call it.
     init(_ path: String, name: String? = nil) throws(ExitFailure) {
-        // Without the flag, a pipe would keep this waiting.
+        // Without `O_NONBLOCK`, opening a pipe would block.
         let descriptor: Int32 = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw OutputFile.failure("open", path) }
         var status: stat = stat()
@@ -50,7 +50,8 @@ final class SourceFile: RDBSource {
         }
     }
 
-    /// Passes on each key and library of the RDB data with which the file begins. `body` has to read a key's value. Returns where that data ends.
+    /// Calls `body` for each key and library of the RDB data at the start of the file. `body` must read each key's value. Returns the
+    /// offset at which that data ends.
     @discardableResult
     func readSnapshot(verifies: Bool = false, _ body: (RDBFileReader.Item, _ offset: Int, inout RDBFileReader) throws -> Void) throws -> Int
     {
@@ -68,7 +69,7 @@ final class SourceFile: RDBSource {
 
     var hasSnapshot: Bool { get throws { RDBFileReader.isStart(try bytes(at: 0, count: min(byteCount, 6))) } }
 
-    /// `offset` is where the snapshot ends. An AOF continues with commands there. Behind a dump, Redis ignores whatever follows.
+    /// Whether commands follow the snapshot, which ends at `offset`. They do in an AOF. After a dump, Redis ignores whatever follows.
     func hasCommands(at offset: Int) throws -> Bool {
         guard offset < byteCount else { return false }
         if offset == 0 || name.hasSuffix(".aof") { return true }

@@ -1,12 +1,12 @@
 import DecreeClusterFile
 import DecreeSharding
 
-/// Relates the server that a command names to the servers that its import has followed. They differ after a failover.
+/// Relates the server on the command line to the servers that its import has followed. They differ after a failover.
 struct SourceHistory {
     let named: SourceServer
     let state: ImportState
 
-    /// The state with the named server in the source's place, if that server has the source's history.
+    /// Returns the state with the named server as the source, if that server has the source's replication history.
     func adopted() throws(ExitFailure) -> ImportState {
         guard !state.isOf(named.address.description), let id = state.replication?.id else { return state }
         var adopted: ImportState = state
@@ -16,7 +16,7 @@ struct SourceHistory {
         }
     }
 
-    /// The server to follow. The command may still name the primary that an earlier run has lost.
+    /// The server to follow. The command line may still name a primary that an earlier run failed over from.
     var current: SourceServer {
         guard let id = state.replication?.id, let promoted = state.promotedSource.flatMap(named.server(at:)),
             promoted.address != named.address, (try? named.hasHistory(id)) != true, (try? promoted.hasHistory(id)) == true
@@ -24,7 +24,8 @@ struct SourceHistory {
         return promoted
     }
 
-    /// A former primary that does not know of the failover is quiet, so a running import would cut over without the later changes.
+    /// Throws if the running import still follows a former primary that does not know of the failover. That server is quiet, so the import
+    /// would cut over without the later changes.
     func checkRunningImport() throws(ExitFailure) {
         guard let id = state.replication?.id, named.failoverOffset(of: id) != nil else { return }
         for case let name? in [state.source, state.promotedSource] where (try? named.server(at: name)?.replication().id) == id {

@@ -7,36 +7,36 @@ import DecreeRESPWriter
 import DecreeRows
 import Foundation
 
-/// Reads a server that takes no replica, by `SCAN` and `DUMP`.
+/// Reads a server that forbids replication, with `SCAN` and `DUMP`.
 ///
-/// It writes what has changed since an earlier scan as an AOF: the new and changed keys in RDB form, and then commands that delete the others.
-/// So the file of a first scan is a plain snapshot, though not of one moment.
+/// It writes what has changed since an earlier scan as an AOF: the new and changed keys in RDB form, and then commands that delete the
+/// removed ones. So the file of a first scan is a plain snapshot, though not a point-in-time one.
 final class SourceScan {
     private static let caveat: String =
         "reads by SCAN and DUMP instead. That sees each key at another moment, and no change as it happens: "
         + "only a scan during which no client writes is exact"
 
-    /// The source keeps the replies of one round trip in its memory, and may evict keys for them.
+    /// Limits for one round trip. The source keeps its replies in memory, and may evict keys for them.
     private static let roundKeysMax: Int = 500
     private static let roundBytes: Int = 4 << 20
-    /// The limit without `MEMORY USAGE`, when only the last round hints at the sizes.
+    /// The key limit without `MEMORY USAGE`, when only the previous round hints at the sizes.
     private static let unmeasuredKeysMax: Int = 32
 
     private(set) var found = SourceDigests()
-    /// Counts no keys that have expired.
+    /// The number of changed keys and libraries. Keys that expired are not counted.
     private(set) var changeCount: Int = 0
 
     private let server: SourceServer
     private let client: NodeClient
     private let earlier: SourceDigests?
-    /// Nil until a payload has told the server's version.
+    /// Nil until a `DUMP` payload has revealed the server's RDB version.
     private var writer: RDBFileWriter?
-    /// `PEXPIRETIME` came with Redis 7.0.
+    /// False if the server lacks `PEXPIRETIME`, which came with Redis 7.0.
     private(set) var hasExactTimes: Bool = true
     private var canMeasure: Bool = true
     private var progress = PeriodicLine()
 
-    /// Throws `QueryError` if another attempt may succeed.
+    /// Runs the scan, and writes its file to `path`. Throws `QueryError` if another attempt may succeed.
     init(_ server: SourceServer, since earlier: SourceDigests?, to path: String) throws {
         self.server = server
         self.earlier = earlier
@@ -99,7 +99,7 @@ final class SourceScan {
         }
     }
 
-    /// Cuts the names into runs whose values fit one round trip.
+    /// Splits the names into batches whose values fit one round trip.
     private func rounds(of names: ArraySlice<Bytes>) throws -> [ArraySlice<Bytes>] {
         guard canMeasure else { return [names] }
         let command: [Bytes] = ["MEMORY", "USAGE"].map(Bytes.init(word:))
@@ -119,7 +119,7 @@ final class SourceScan {
         return rounds + [names[start...]]
     }
 
-    /// `SCAN` may name a key twice. The cluster writes sorted keys faster.
+    /// The selected database's key names, without the duplicates that `SCAN` may return. Sorted, since the cluster writes those faster.
     private func names() throws -> [Bytes] {
         var names: Set<Bytes> = []
         var cursor = Bytes(word: 0)
@@ -133,7 +133,7 @@ final class SourceScan {
         return names.sorted { $0.precedes($1) }
     }
 
-    /// Returns the size of the payloads.
+    /// Reads the keys' values and expiry times. Returns the size of the payloads.
     private func read(_ names: ArraySlice<Bytes>, in database: UInt64) throws -> Int {
         let timeCommand: String = hasExactTimes ? "PEXPIRETIME" : "PTTL"
         let now: Int64 = ValueComparison.now

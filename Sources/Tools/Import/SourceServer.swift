@@ -11,12 +11,12 @@ package struct SourceServer: Sendable {
     private let access: NodeAccess
 
     private static let systemAuthorities: String = "/etc/ssl/certs/ca-certificates.crt"
-    /// A server sends a line feed each second while it saves, and a ping every ten seconds afterwards.
+    /// The timeout for a silent source. A server sends a line feed each second while it saves, and a ping every ten seconds afterwards.
     static let silenceSecondsMax: Int = 60
 
     /// `redis://[user[:password]@]host[:port]`, or `rediss://` for TLS. Nil for a path.
     package init?(url text: String, password: String?, authorityPath: String?, certificate: ClientCertificate?) throws(ExitFailure) {
-        // An address with a login is no path, or the error about the missing file would show the password.
+        // Never treat an address with a login as a path: the error about the missing file would show the password.
         guard text.contains("://") || (text.contains(/:.*@|@.*:/) && !FileManager.default.fileExists(atPath: text)) else { return nil }
         guard let url = URLComponents(string: text), let scheme = url.scheme?.lowercased(), let host = url.host,
             ["redis", "rediss", "valkey", "valkeys"].contains(scheme), let address = try? Address(text: "\(host):\(url.port ?? 6379)")
@@ -57,7 +57,7 @@ package struct SourceServer: Sendable {
         return client
     }
 
-    /// Empty if the server forbids `INFO`.
+    /// The fields of one `INFO` section. Empty if the server forbids `INFO`.
     func info(_ section: String) throws(QueryError) -> [String: String] {
         let lines: [Substring] = try connect().askIfAllowed(["INFO", section])?.text?.split(whereSeparator: \.isNewline) ?? []
         let pairs: [[Substring]] = lines.map { $0.split(separator: ":", maxSplits: 1) }.filter { $0.count == 2 }
@@ -67,7 +67,7 @@ package struct SourceServer: Sendable {
     /// Whether `min-replicas-to-write` is set.
     var demandsReplicas: Bool { (try? info("replication"))?["min_slaves_good_slaves"] != nil }
 
-    /// Nil unless the server is a replica that reaches its primary.
+    /// The server's primary. Nil unless the server is a replica that is connected to it.
     private func primary() throws(QueryError) -> SourceServer? {
         let fields: [String: String] = try info("replication")
         guard fields["master_link_status"] == "up", let host = fields["master_host"], let port = UInt16(fields["master_port"] ?? "")
@@ -84,19 +84,19 @@ package struct SourceServer: Sendable {
         }
     }
 
-    /// Whether the server has the replication stream of this name, or has had it until a failover.
+    /// Whether `id` is the server's replication ID, or was until a failover.
     func hasHistory(_ id: String) throws(QueryError) -> Bool {
         let fields: [String: String] = try info("replication")
         return fields["master_replid"] == id || fields["master_replid2"] == id
     }
 
-    /// The offset at which a failover has ended the stream of this name. Nil if the server knows of none.
+    /// The offset at which a failover ended the stream with this replication ID. Nil if the server knows of no such failover.
     func failoverOffset(of id: String) -> Int? {
         guard let fields = try? info("replication"), fields["master_replid2"] == id else { return nil }
         return fields["second_repl_offset"].flatMap { Int($0) }
     }
 
-    /// How often the server, or its primary, has run `MIGRATE`. The stream shows only a deletion.
+    /// How often the server, or its primary, has run `MIGRATE`. The replication stream shows a migration only as a deletion.
     func migrationCount() throws(QueryError) -> Int {
         let primary: SourceServer? = try self.primary()
         let fields: [String: String] = try (primary ?? self).info("commandstats")
@@ -105,7 +105,7 @@ package struct SourceServer: Sendable {
         return Int(line.dropFirst("calls=".count).prefix(while: \.isNumber)) ?? 0
     }
 
-    /// Nil unless the server is a node of a Redis Cluster.
+    /// The server's slots. Nil unless it is a node of a Redis Cluster.
     func share() throws(ExitFailure) -> SlotShare? {
         guard var share = try ownShare() else { return nil }
         do {
@@ -135,14 +135,14 @@ package struct SourceServer: Sendable {
         }
     }
 
-    /// Throws for a replica that has lost its primary: it is quiet though the clients write.
+    /// Returns `INFO replication`. Throws for a replica that has lost its primary, since it is quiet even though clients write.
     @discardableResult func requireLink() throws(QueryError) -> [String: String] {
         let fields: [String: String] = try info("replication")
         guard fields["master_link_status"] != "down" else { throw QueryError("it is a replica that has lost its primary", .answer(nil)) }
         return fields
     }
 
-    /// The offset that the server's replication stream has reached, and the name of that stream.
+    /// The server's replication ID and current offset.
     func replication() throws(QueryError) -> ImportState.Replication {
         let fields: [String: String] = try requireLink()
         guard let id = fields["master_replid"], let offset = fields["master_repl_offset"].flatMap({ Int($0) }) else {
@@ -196,7 +196,7 @@ package struct SourceServer: Sendable {
 }
 
 extension QueryError {
-    /// Hosted servers take a command away by an ACL rule, by renaming it, or in a proxy with words of its own.
+    /// Whether the server disabled the command. Hosted servers do so by an ACL rule, by renaming it, or in a proxy with its own error.
     var isForbidden: Bool {
         (code == .noperm || code == .err) && !["max number of clients", "password"].contains { description.contains($0) }
     }

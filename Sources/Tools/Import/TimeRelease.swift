@@ -3,8 +3,8 @@ import DecreeRESP
 import DecreeRows
 import DecreeSharding
 
-/// Moves the times of `HeldTimes` back. A script changes only a time that is still held, so applications may write meanwhile, and it may be repeated.
-/// Plain reads find the keys that need it, since they are far cheaper.
+/// Shifts held expiry times back to their true values (see `HeldTimes`). Its scripts change only times that are still held, so it is
+/// idempotent, and applications may write meanwhile. Plain reads, which are far cheaper, first find the keys that need a script.
 struct TimeRelease {
     let target: ImportTarget
     let band: Range<Int64>
@@ -13,7 +13,7 @@ struct TimeRelease {
     let includesFields: Bool
 
     private static let keysOfScript: Int = 250
-    /// A script's entry has a hash of each string that it uses.
+    /// The most bytes of strings per script call, since the script's log entry has a hash of each string that it uses.
     private static let bytesOfScript: Int64 = 1 << 20
     private var released: String {
         """
@@ -42,7 +42,7 @@ struct TimeRelease {
         return page[1]
         """
 
-    /// Without a list, it looks at all keys.
+    /// Releases the keys in `list`, or without one scans all keys.
     func run(_ list: ExpiryList?, progress: (_ keyCount: Int) -> Void) throws {
         var keyCount: Int = 0
         func releaseKeys(_ keys: [Bytes], in database: Database) throws {
@@ -72,10 +72,10 @@ struct TimeRelease {
 
     private func isOwn(_ key: Bytes) -> Bool { !others.contains { $0.covers(key) } }
 
-    /// After an error, the script has to look.
+    /// Whether a time is in the band. An error counts as held, so that the script checks the key.
     private func isHeld(_ time: Reply) -> Bool { if case .integer(let time) = time { band ~= time } else { true } }
 
-    /// Leaves out the hashes that fit one page and have no held field.
+    /// The hashes that may have held fields. It leaves out those that fit one `HSCAN` page and have none.
     private func mayHoldFields(_ keys: [Bytes], in database: Database) throws -> [Bytes] {
         let options: [Bytes] = ["0", "COUNT", "200", "NOVALUES"].map(Bytes.init(word:))
         let pages: [Reply] = try target.ask(keys.map { [Bytes(word: "HSCAN"), $0] + options }, in: database)
@@ -115,7 +115,7 @@ struct TimeRelease {
         return batches
     }
 
-    /// The calls are made anew for each attempt, since the shards may have changed.
+    /// Runs a script. `calls` is evaluated again for each attempt, since the shards may have changed.
     private func run(_ script: String, in database: Database, calls: () -> [[Bytes]]) throws -> [Reply] {
         try target.retrying { _ in
             let replies: [Reply] = try target.attempt(

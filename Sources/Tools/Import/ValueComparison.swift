@@ -9,7 +9,7 @@ import Foundation
 struct ValueComparison {
     struct Question {
         let words: [Bytes]
-        /// Returns what differs.
+        /// Returns a description of the difference, or nil if the reply matches.
         let judge: (Reply) -> String?
     }
 
@@ -18,7 +18,7 @@ struct ValueComparison {
     let toleranceMilliseconds: Int64
     private var count: Int = 0
     private var lengthCommand: String?
-    /// Fields that expire may be gone from the cluster, or not yet.
+    /// The times of the hash fields that expire soon. The cluster may or may not still have these fields.
     private var fieldTimes: [Int64] = []
     private var lastEntry: StreamID?
 
@@ -133,7 +133,7 @@ struct ValueComparison {
         return found >= 0 && (Int128(HeldTimes.released(found)) - Int128(time)).magnitude <= toleranceMilliseconds
     }
 
-    /// Nil for a string.
+    /// The read that compares the number of elements. Nil for a string.
     var lengthQuestion: Question? {
         lengthCommand.map { name in
             question(name) { [count, fieldTimes] reply in
@@ -144,7 +144,7 @@ struct ValueComparison {
         }
     }
 
-    /// Its reply also says whether the key exists.
+    /// The read that compares the expiry time. Its reply also shows whether the key exists.
     func expiryQuestion(_ expiresAt: Int64?) -> Question {
         question("PEXPIRETIME") { [self] reply in
             let now: Int64 = Self.now

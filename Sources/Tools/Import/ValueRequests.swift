@@ -1,14 +1,14 @@
 import DecreeRDB
 import DecreeRows
 
-/// The commands that create a key with a value of any size. None of them is much larger than a piece.
+/// Generates the commands that create a key with a value of any size. No command is much larger than an `RDBChunk`.
 struct ValueRequests {
     let key: Bytes
     let expiresAt: Int64?
     let times: HeldTimes
     let send: ([Bytes]) throws -> Void
 
-    /// `read` passes on the value's pieces. For a stream it is called twice. Without `replaces`, the key does not exist.
+    /// Sends the commands. `read` yields the value's chunks, and runs twice for a stream. Without `replaces`, the key must not exist.
     func write(replaces: Bool, read: ((RDBChunk) throws -> Void) throws -> Void) throws {
         var hasBegun: Bool = false
         var isString: Bool = false
@@ -19,7 +19,7 @@ struct ValueRequests {
                     return try command("SET", [value] + (expiresAt.map { [Bytes(word: "PXAT"), times.word($0)] } ?? []))
                 }
                 if !hasBegun, replaces { try command("DEL", []) }
-                // Only `RESTORE` makes pending entries exactly, also those that were deleted. So the groups come before the entries.
+                // Only `RESTORE` recreates pending entries exactly, including deleted ones. So the groups come before the entries.
                 if !hasBegun, case .entries = chunk {
                     try read { if case .streamEnd(let end) = $0 { try restore(Self.start(of: end)) } }
                 }
@@ -64,7 +64,7 @@ struct ValueRequests {
 }
 
 extension ArraySlice<Bytes> {
-    /// Runs of whole groups, each of about the size of a piece.
+    /// Splits the words into slices of about the size of an `RDBChunk`, keeping each group of `groupCount` words together.
     func slices(groupCount: Int) -> [ArraySlice<Bytes>] {
         var slices: [ArraySlice<Bytes>] = []
         var start: Int = startIndex

@@ -5,7 +5,7 @@ import DecreeRESP
 package import DecreeRows
 import DecreeSharding
 
-/// Finds out what it takes to give keys of a running cluster their saved values. It changes nothing.
+/// Determines the actions that would give keys of a running cluster their saved values. It changes nothing.
 package struct KeyComparison {
     /// The digest is nil for a key that has to be absent.
     private typealias Summary = (key: Key, digest: ValueDigest?, expiresAt: Int64?)
@@ -27,7 +27,7 @@ package struct KeyComparison {
         limits = ImportLimits(target, isMerging: true)
     }
 
-    /// Returns false if there is no value, or all of it has expired. Throws if the cluster would refuse it.
+    /// Adds a key to compare. Returns false if there is no value, or all of it has expired. Throws if the cluster would refuse it.
     package mutating func add(_ value: SavedValue?) throws -> Bool {
         guard let value, case let digest = try check(value), !digest.isEmpty else { return false }
         byteCount += digest.byteCount

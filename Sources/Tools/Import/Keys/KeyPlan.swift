@@ -9,11 +9,11 @@ package struct KeyPlan {
 
     package static let namesMax = 20
 
-    /// Has each matching key of the backup and of the cluster.
+    /// The action for each matching key of the backup or the cluster.
     var actions: [Key: Action] = [:]
-    /// The backup's keys whose TTLs have run out since.
+    /// The number of the backup's keys that have expired since.
     var expiredCount = 0
-    /// The cluster's keys that the backup neither has nor covers.
+    /// The number of the cluster's keys that the backup neither has nor covers.
     var uncoveredCount = 0
 
     package var isEmpty: Bool { actions.values.allSatisfy { $0 == .keep } }

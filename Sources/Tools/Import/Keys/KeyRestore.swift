@@ -5,7 +5,7 @@ import DecreeRows
 import DecreeSharding
 import Foundation
 
-/// `decree restore --keys`: makes some keys of a running cluster as they are in a backup. It keeps no state, since each run compares anew.
+/// `decree restore --keys`: resets some keys of a running cluster to their values in a backup. It is stateless: each run compares again.
 package struct KeyRestore {
     private let filter: KeyFilter
     private let isOnlyMissing: Bool
@@ -17,7 +17,7 @@ package struct KeyRestore {
         target = try ImportTarget(access, waitSeconds: KeyWriter.waitSeconds)
     }
 
-    /// Changes nothing. Throws if the cluster would refuse a key.
+    /// Computes the changes without making them. Throws if the cluster would refuse a key.
     package func plan(from saved: some SavedKeys) throws -> KeyPlan {
         printNow("compares a backup of cluster \(saved.clusterName) with cluster \(target.cluster.name) at \(target.access.endpoint)")
         if let mistaken = filter.keysMistakenForPatterns {
@@ -59,7 +59,7 @@ package struct KeyRestore {
             }
         }
         for database in filter.database.map({ [$0] }) ?? Database.all {
-            // A scan needs all shards, and reads all their keys.
+            // Look up literal names directly, since a scan needs all shards and reads all their keys.
             if let names = filter.literalNames {
                 let replies = try target.ask(names.map { [Bytes(word: "EXISTS"), $0] }, in: database)
                 add(zip(names, replies).filter { $1 == .integer(1) }.map(\.0), in: database)

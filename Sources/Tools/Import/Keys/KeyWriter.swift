@@ -5,25 +5,25 @@ import DecreeRESP
 package import DecreeRows
 import DecreeSharding
 
-/// Writes whole keys into a running cluster. Each changes at one instant, with its TTL, and all requests bear being sent twice.
+/// Writes whole keys into a running cluster. Each key changes atomically, with its TTL, and all requests are idempotent.
 ///
-/// A small value takes one transaction. A large one is built under another name in the key's shard, and then renamed.
+/// A small value takes one transaction. A large one is built under a temporary name in the key's shard, the *draft*, and then renamed.
 package struct KeyWriter {
-    /// Returns those of these keys that must not be written any more.
+    /// Returns those of the given keys that must no longer be written.
     package typealias ChangedKeys = ([Key]) throws -> Set<Key>
 
-    /// How long the cluster may fail.
+    /// How long to keep retrying while the cluster fails.
     package static let waitSeconds = 60
-    /// The draft of an interrupted run goes by itself.
+    /// A draft's TTL, so that the draft of an interrupted run expires.
     private static let draftMilliseconds = 600_000
-    /// Bounds a transaction, and what is sent at once.
+    /// The size limit of a transaction, and of a batch of requests.
     private static let sizeMax = (elements: 1000, bytes: 256 << 10)
 
     private let target: ImportTarget
     /// If false, a key that exists stays as it is.
     private let replaces: Bool
     private let toolKeys: ToolKeys
-    /// Nil if keys are written whatever has happened to them.
+    /// Nil if keys are written unconditionally.
     private let watched: WatchedWrites?
     /// The databases in which the drafts of other runs have been deleted.
     private var cleaned: Set<Database> = []
@@ -37,7 +37,7 @@ package struct KeyWriter {
         watched = nil
     }
 
-    /// It asks `changedKeys` just before each write, and a key that changes after that makes it ask again.
+    /// A writer that skips changed keys. It calls `changedKeys` just before each write, and again if a key changes after that.
     package init(_ target: ImportTarget, _ toolKeys: ToolKeys, leavingOut changedKeys: @escaping ChangedKeys) {
         self.target = target
         self.toolKeys = toolKeys
@@ -75,11 +75,11 @@ package struct KeyWriter {
         }
     }
 
-    /// An interrupted run may have left one. A run that still builds its draft notices the loss, and begins that key again.
+    /// Deletes the drafts that interrupted runs left. A run that is still building its draft notices the loss, and restarts that key.
     private mutating func deleteFormerDrafts(in database: Database) throws {
         guard cleaned.insert(database).inserted else { return }
         try target.forEachPageOfKeys(in: database, pattern: Bytes(word: ToolKeys.draftPattern)) { [target, watched] names in
-            // The caller follows the cluster's log meanwhile, which the nodes would otherwise drop.
+            // Let the caller keep reading the cluster's log, which the nodes would otherwise discard.
             _ = try watched?.changedKeys([])
             if !names.isEmpty { try Self.check(try target.ask(names.map { Self.request("DEL", $0) }, in: database)) }
         }
@@ -129,11 +129,12 @@ package struct KeyWriter {
         // Another client has written the key.
         if watched != nil, replies.isEmpty { return _ = try send([Self.request("DEL", draft)]) }
         try requireWhole(replies.first)
-        // Only now is it known that the rename has failed because the value has expired, and not because the draft was lost.
+        // Delete the key only now: the count shows that the rename failed because the value expired, not because the draft was lost.
         if replaces, replies.last?.errorText != nil { _ = try sendAtomically([Self.request("DEL", Database.name(of: value.key))]) }
     }
 
-    /// The draft gets the TTL, so that a key which the rename leaves alone keeps its own. If that TTL has just run out, the rename fails.
+    /// The requests that rename a draft to its key. The TTL is set on the draft, so that an existing key that is not replaced keeps its
+    /// own. If that TTL has just run out, the rename fails.
     private func renaming(_ draft: Bytes, to value: SavedValue) -> [[Bytes]] {
         let name = Database.name(of: value.key)
         let expiry = value.expiresAt.map { Self.request("PEXPIREAT", draft, Bytes(word: $0)) } ?? Self.request("PERSIST", draft)
@@ -153,7 +154,7 @@ package struct KeyWriter {
 
     @discardableResult static func check(_ replies: [Reply]) throws -> [Reply] {
         let errors = (replies + replies.flatMap(\.items)).lazy.compactMap(\.errorText)
-        // That is the answer to the rename of a value that has expired.
+        // Renaming a value that has expired gives this error.
         guard let error = errors.first(where: { $0 != "ERR no such key" }) else { return replies }
         throw ExitFailure.unavailable("the cluster answers \(error). Some keys may be back already: run the command again to go on")
     }

@@ -2,7 +2,7 @@ import DecreeCommands
 package import DecreeRDB
 package import DecreeRows
 
-/// The value that a key had. It is read chunk by chunk, and has only the fields that have not expired since.
+/// A key's earlier value. It is read chunk by chunk, and leaves out the hash fields that have expired since.
 package struct SavedValue {
     package typealias ChunkReader = ((RDBChunk) throws -> Void) throws -> Void
 
@@ -29,7 +29,7 @@ package struct SavedValue {
         }
     }
 
-    /// As of `time`, or else as of the time at which the value was found.
+    /// The digest of the value without the fields that have expired by `time`, which defaults to `now`.
     func digest(at time: Int64? = nil) throws -> ValueDigest {
         var value = self
         value.now = time ?? now
@@ -47,7 +47,7 @@ package struct SavedValue {
     }
 }
 
-/// Tells whether two values are the same, however they are cut into pieces. It holds only within one process.
+/// A hash for comparing two values, however they are split into chunks. It is valid only within one process.
 struct ValueDigest: Equatable {
     private var sum = 0
     private(set) var elementCount = 0

@@ -9,22 +9,22 @@ struct KeyWrite {
     let requests: [[Bytes]]
 }
 
-/// Writes keys only if no other client has written them: a compare-and-set (docs/internals/backups.md, "Undo"). `WATCH` covers the time from
-/// the check on. So a transaction may be sent again whatever has become of it.
+/// Writes keys only if no other client has written them: a compare-and-set (docs/internals/backups.md, "Undo"). `WATCH` covers the time
+/// from the check to the commit, so a transaction may be retried whatever its outcome was.
 struct WatchedWrites {
-    /// Expiry and a change of shards can also abort a transaction, but not again and again.
+    /// The most aborts of one transaction. Expiry and a change of shards can abort it too, but not repeatedly.
     private static let abortsMax = 20
 
     let target: ImportTarget
     let toolKeys: ToolKeys
     let changedKeys: KeyWriter.ChangedKeys
 
-    /// The keys are of one database and one shard. Returns the replies to the requests, without those of the keys that have changed.
+    /// Writes keys of one database and one shard. Returns the replies to the requests. Keys that have changed are skipped, and have none.
     func send(_ all: [KeyWrite]) throws -> [Reply] {
         var writes: [KeyWrite] = all
         for _ in 0..<Self.abortsMax {
             if let replies = try target.retrying({ _ in try attempt(&writes) }) { return replies }
-            // Among many busy keys, some other one may change during each attempt.
+            // Split the batch: with many busy keys, a different one may change during each attempt.
             if writes.count > 1 { return try send(Array(writes[..<(writes.count / 2)])) + send(Array(writes[(writes.count / 2)...])) }
         }
         throw ExitFailure.unavailable("\(KeyPlan.text(of: all[0].key)) changes all the time: stop its writers, and run the command again")
