@@ -52,7 +52,7 @@ struct BenchRun: ParsableCommand {
         }
     }
 
-    /// A signal ends the load early, so that what it has measured is reported. Returns that signal too.
+    /// Runs the load. A signal ends it early, so that the results so far are still reported. That signal is returned too.
     private func measure(_ settings: LoadSettings) throws -> (LoadOutcome, interruption: Int32?) {
         try Server.check(settings.endpoints)
         if fill {
@@ -92,7 +92,7 @@ func printProgress(_ line: String) {
     OutputFile.tryWrite(Array((line + "\n").utf8), to: STDERR_FILENO)
 }
 
-/// Reports a failed measurement in one line, as all commands do: as wrong usage, or as an unavailable service.
+/// Runs `body`, and converts its errors to the one-line `ExitFailure` that all commands use: wrong usage, unavailable service or I/O.
 func failingClearly<Value>(_ body: () throws -> Value) throws -> Value {
     do {
         return try body()

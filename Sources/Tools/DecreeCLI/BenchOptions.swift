@@ -86,7 +86,7 @@ struct ReportOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Write a self-contained HTML report with plots to this file.", valueName: "file"))
     var html: String?
 
-    /// Called before the measurement, so that none is lost because a file can't be written.
+    /// Checks that the files are writable. Called before the measurement, so that no results are lost.
     func check() throws(ExitFailure) {
         for path in [json, html].compactMap({ $0 }) {
             let folder = URL(fileURLWithPath: path).deletingLastPathComponent().path
@@ -100,8 +100,8 @@ struct ReportOptions: ParsableArguments {
         }
     }
 
-    /// `measure` gets a function that saves its figures so far. If it fails, the files keep those and say why. Otherwise they would be
-    /// missing, or show an earlier run's success.
+    /// Runs `measure`, and gives it a function that saves its figures so far. If it fails, the files keep those figures and state the
+    /// reason. Otherwise they would be missing, or show an earlier run's success.
     func savingProgress<Value>(of measure: (_ save: @escaping (FindingReport) -> Void) throws -> Value) throws -> Value {
         var latest: FindingReport?
         func save(because reason: String) {

@@ -89,7 +89,7 @@ struct TestbedOptions: ParsableArguments {
 
     @OptionGroup var output: ReportOptions
 
-    /// Fails after the report if a figure is out of its bounds.
+    /// Runs the benchmark and prints its report. Then throws an error if a figure is out of bounds.
     func run(_ benchmark: (Testbed) throws -> FindingReport) throws {
         let failures: [String] = try failingClearly {
             try output.check()

@@ -1,11 +1,11 @@
 import ArgumentParser
 
-/// Finds the subcommand that a person has mistyped.
+/// Suggests the subcommand that the user meant after a typo.
 enum CommandGuess {
     /// Two swapped letters are one removal and one insertion.
     private static let editsMax = 2
 
-    /// Nil if the words name a command, or none is like them.
+    /// The closest command. Nil if the words already name a command, or none is similar.
     static func command(like words: ArraySlice<String>, under parent: any ParsableCommand.Type) -> String? {
         guard let word = words.first, !word.hasPrefix("-") else { return nil }
         let all = parent.configuration.subcommands

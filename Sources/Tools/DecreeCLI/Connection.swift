@@ -18,7 +18,7 @@ struct Connection: ParsableArguments {
         }
     }
 
-    /// In a node's container, the variables lead to that node.
+    /// The address of the local node, from the environment variables, as in a node's container.
     private static var ownEndpoint: String? { Variable.data.text == nil ? nil : try? NodeOptions.parse([]).local.endpoint() }
 }
 
@@ -29,7 +29,7 @@ struct Login: ParsableArguments {
 
     @OptionGroup var encryption: TLSOptions
 
-    /// The given options as a shell reads them, each after a blank.
+    /// The login options that were given, quoted for a shell, each with a leading space.
     var words: String {
         let options = [("--tls", encryption.tls), ("--certificate", encryption.certificate), ("--key", encryption.key), ("--user", user)]
         return options.compactMap { name, value in value.map { " \(name) '\($0.replacing("'", with: "'\\''"))'" } }.joined()

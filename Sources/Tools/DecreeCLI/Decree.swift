@@ -39,7 +39,7 @@ struct Decree: AsyncParsableCommand {
             } else {
                 try command.run()
             }
-            // What a server prints is a log, and not its result.
+            // A server's output is a log and not a result, so a failure to write it does not fail the command.
             if let failure = StandardOutput.failure, !(command is Serve || command is Demo) { throw failure }
         } catch let failure as ExitFailure {
             end(with: failure)

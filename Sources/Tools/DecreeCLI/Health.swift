@@ -25,7 +25,8 @@ struct Health: ParsableCommand {
         }
     }
 
-    /// The words behind `decree`, which an init program may precede. Nil if process 1 is another program, such as a script.
+    /// The arguments after `decree` in the command line of process 1, which may start with an init program. Nil if process 1 is another
+    /// program, such as a script.
     private static var argumentsOfProcessOne: [String]? {
         guard let bytes = try? FileHandle(forReadingAtPath: "/proc/1/cmdline")?.read(upToCount: 1 << 16) else { return nil }
         let words: [String] = String(decoding: bytes, as: UTF8.self).split(separator: "\0").map { String($0) }

@@ -2,12 +2,12 @@ import ArgumentParser
 import DecreeClusterFile
 import DecreeStatus
 
-/// The options of a command that may run for long.
+/// The logging options of a command that may run for a long time.
 struct LogOptions: ParsableArguments {
     @Option(help: "How the log is written: text, or json with one object on each line. By default DECREE_LOG_FORMAT, or text.")
     var logFormat: LogSettings.Form?
 
-    /// All later lines of the process have the form that this returns.
+    /// Sets the log format for the rest of the process, and returns it.
     @discardableResult
     func use() throws(ExitFailure) -> LogSettings.Form {
         let form: LogSettings.Form = try Variable.logFormat.value(unless: logFormat) ?? .text

@@ -3,7 +3,7 @@ import DecreeClient
 import Foundation
 import DecreeClusterFile
 
-/// Converts the values of options with sizes and times. They are written as in the cluster file.
+/// Parses sizes and times in options. They are written as in the cluster file.
 enum OptionValue {
     private static let daysMax: Int = 1_000_000
 
@@ -15,7 +15,7 @@ enum OptionValue {
     /// A number without a unit is in seconds.
     static func seconds(_ text: String) throws -> Int { try time(text, in: .seconds, defaultUnit: .seconds) }
 
-    /// Returns the seconds of a time that needs its unit: `--keep 7` may be meant as days.
+    /// Parses a time that must have a unit, and returns its seconds. There is no default unit, since `--keep 7` may be meant as days.
     static func period(_ text: String) throws -> Int {
         let count: Int = try time(text, in: .seconds, defaultUnit: nil)
         guard count > 0 else { throw ValidationError("write at least 1s") }
@@ -30,7 +30,7 @@ enum OptionValue {
         return count
     }
 
-    /// A time or an age, in milliseconds since 1970.
+    /// Parses a timestamp or an age such as '10m ago'. Returns milliseconds since 1970.
     static func instant(_ text: String, of option: String) throws -> UInt64 {
         let now = UInt64(Date().timeIntervalSince1970 * 1000)
         if let age = TimeText.age(text) { return now - min(age, now) }

@@ -4,7 +4,7 @@ import DecreeClient
 import DecreeRows
 import DecreeSharding
 
-/// Names an instant of a continuous backup, or of stopped nodes.
+/// The options that select a point in time in a continuous backup, or in the data of stopped nodes.
 struct InstantOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
@@ -29,7 +29,7 @@ struct InstantOptions: ParsableArguments {
         }
     }
 
-    /// The instant that an age such as '10m ago' has named in this run. Nil if each run gets the same one.
+    /// The absolute time that an age such as '10m ago' resolved to in this run. Nil if no age was given.
     func absoluteTime(of point: RestorePoint) -> String? {
         guard until.flatMap(TimeText.age) != nil, case .until(let time) = point else { return nil }
         return TimeText.of(time)
@@ -81,14 +81,14 @@ struct KeyOptions: ParsableArguments {
 }
 
 extension [String] {
-    /// For the values of `--from`.
+    /// Validates the values of `--from`.
     func checkAsSources() throws {
         guard count == 1 || !contains(StandardStream.path) else { throw ValidationError("--from - does not go with another --from") }
     }
 }
 
 extension String {
-    /// Swift puts this character into an argument for each byte that is not UTF-8. It would name another key.
+    /// Whether an argument had invalid UTF-8. Swift replaces each such byte with U+FFFD, so the string would name a different key.
     var hasLostBytes: Bool { unicodeScalars.contains("\u{FFFD}") }
 }
 

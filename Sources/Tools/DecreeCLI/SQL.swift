@@ -31,11 +31,11 @@ struct SQL: ParsableCommand {
     var arguments: [String] = []
 
     mutating func validate() {
-        // All that follows the directory is meant for sqlite3, which has no such options.
+        // Everything after the directory was captured for sqlite3. Take these options back, since sqlite3 does not have them.
         instant.until = takeOption("--until") ?? instant.until
         instant.before = takeOption("--before") ?? instant.before
         start.since = takeOption("--since") ?? start.since
-        // With the variable, the first word may be the query.
+        // If DECREE_DATA is set, the directory is optional, so the first argument may be the query.
         guard Variable.data.text != nil, let first = directory, first.contains(" "), access(first, F_OK) != 0 else { return }
         (directory, arguments) = (nil, [first] + arguments)
     }

@@ -61,7 +61,7 @@ struct Serve: AsyncParsableCommand {
             stopsWhenInputEnds: untilInputEnds, logSettings: logSettings, login: rule, restore: NodeRestore.recover)
     }
 
-    /// The variables of a single node are no error here, since an image sets some for all its containers.
+    /// Checks the options of a start with a cluster file. Single-node variables are allowed, since an image sets some for all containers.
     private func checkOptionsForFile() throws(ExitFailure) {
         if let option = single.firstGiven { throw .usage("\(option) does not go with a cluster file, which has the ports and the users") }
         if node.name == nil { throw .usage("a cluster file needs this node's name: give --node or DECREE_NODE") }

@@ -32,7 +32,7 @@ struct SingleNodeOptions: ParsableArguments {
     @Flag(help: "Let every client in, also from the network.")
     var noPassword: Bool = false
 
-    /// The first of these options on the command line.
+    /// The name of one of these options that was given on the command line. Nil if none was.
     var firstGiven: String? {
         let all: [(name: String, isGiven: Bool)] = [
             ("--bind", bind != nil), ("--port", port != nil), ("--http-port", httpPort != nil), ("--password", password != nil),
@@ -47,7 +47,7 @@ struct SingleNodeOptions: ParsableArguments {
         guard password == nil || !noPassword else { throw ValidationError("--password does not go with --no-password") }
     }
 
-    /// The cluster file names only the variable, so the option's password has to be there.
+    /// Copies `--password` into the environment, since the cluster file refers only to the variable.
     func exportPassword() {
         if let password { setenv(Secret.passwordVariable, password, 1) }
     }

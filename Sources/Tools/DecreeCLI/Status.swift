@@ -34,7 +34,7 @@ struct Status: ParsableCommand {
         throw ExitCode(worst == .failure ? 2 : 1)
     }
 
-    /// The commands that the text advises need the same login as this one.
+    /// Adds this command's login options to the commands that `text` suggests, since they need the same login.
     private func advising(_ text: String) -> String {
         text.replacing(/decree (?:recover|replace|trust)(?= --)/) { "\($0.0)\(connection.login.words)" }
     }

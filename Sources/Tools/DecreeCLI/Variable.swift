@@ -21,14 +21,14 @@ enum Variable: String {
     case endpoint = "DECREE_ENDPOINT"
     case user = "DECREE_USER"
 
-    /// Nil if the variable is empty too: Compose passes an unset one on that way.
+    /// The variable's value. Nil if it is unset or empty, since Compose passes an unset variable as an empty one.
     var text: String? {
         guard let text = ProcessInfo.processInfo.environment[rawValue], !text.isEmpty else { return nil }
         // Kubernetes sets DECREE_PORT=tcp://10.0.0.1:6379 in every pod that has a Service "decree" in its namespace.
         return rawValue.hasSuffix("_PORT") && text.contains("://") ? nil : text
     }
 
-    /// The option if it is given, or else the variable's number or choice.
+    /// Returns `option` if it was given, or else the variable's parsed value.
     func value<Value: ExpressibleByArgument>(unless option: Value?) throws(ExitFailure) -> Value? {
         guard option == nil, let text else { return option }
         if let value = Value(argument: text) { return value }

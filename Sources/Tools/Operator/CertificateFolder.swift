@@ -4,7 +4,7 @@ import DecreeEncryption
 import DecreeSharding
 import Foundation
 
-/// `decree certificates`: the cluster's authority, and a certificate for each node.
+/// `decree certificates`: creates the cluster's certificate authority, and a certificate for each node.
 package struct CertificateFolder {
     private let path: String
     private let days: Int
@@ -46,7 +46,7 @@ package struct CertificateFolder {
         printNow("give each node \(path)/authority.pem and its own two files, and keep authority.key where no node is")
     }
 
-    /// Throws if the authority can't make a certificate that anybody accepts.
+    /// The validity period of new certificates, limited by the authority's own. Throws if the authority can't issue a valid certificate.
     private func validDays(by maker: CertificateMaker) throws(ExitFailure) -> Int {
         guard maker.hasOwnKey else {
             throw .configuration("\(path)/authority.key is not the key of the first certificate in authority.pem")
@@ -74,7 +74,7 @@ package struct CertificateFolder {
             CertificateMaker.Pair(certificate: try String(contentsOfFile: certificatePath, encoding: .utf8), key: key), now: Date())
     }
 
-    /// Only the owner may read the key. The certificate comes last, since an authority counts as made once it has one.
+    /// Writes a key, readable only by its owner, and then its certificate. An authority counts as created once its certificate exists.
     private func write(_ pair: CertificateMaker.Pair, _ name: String) throws(ExitFailure) {
         // A leftover file would keep its mode.
         unlink("\(path)/\(name).key.part")

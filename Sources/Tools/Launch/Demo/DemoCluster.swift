@@ -9,10 +9,10 @@ import Foundation
 /// Starts three nodes on this machine, and watches them until Ctrl-C.
 package enum DemoCluster {
     package static let portRange = 1...65_333
-    /// In milliseconds. A lease has to outlast a round trip and the time to the next heartbeat.
+    /// The allowed round trips, in milliseconds. A lease has to outlast a round trip plus the time to the next heartbeat.
     package static let distanceRange: ClosedRange<Int> = 0...200
 
-    /// `startRelay` has to forward these ports of a host to the same ones of 127.0.0.1, after half the distance, until the process ends.
+    /// Until the process ends, `startRelay` must forward the host's ports to the same ports of 127.0.0.1, delayed by half the distance.
     package static func run(
         directory: String, firstPort: Int, distanceMilliseconds distance: Int, startRelay: (_ host: String, _ ports: [Int]) throws -> Void
     ) async throws(ExitFailure) {
@@ -53,7 +53,7 @@ package enum DemoCluster {
         let ports = nodes.map(\.description.client.port)
         let first = nodes[0]
         let shard = layout.cluster.shards[0].name
-        // A demo of an earlier release has no such port.
+        // A demo that an earlier release created has no HTTP port.
         let page = first.description.http.map { "\nSee the whole cluster live: http://\($0)/\n" } ?? ""
         let lines = nodes.map { node in
             let state = node.isRunning ? "pid \(node.processID ?? 0)" : "did not start"

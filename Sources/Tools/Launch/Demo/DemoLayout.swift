@@ -9,8 +9,8 @@ struct DemoLayout {
     let directory: String
     let cluster: ClusterDescription
 
-    /// With a distance, nodes know each other by this loopback address, where a relay listens. So they still share one cluster file,
-    /// and `decree apply` works.
+    /// With `--distance`, nodes reach each other through a relay on this loopback address. That way they still share one cluster file, and
+    /// `decree apply` works.
     static let relayHost: String = "127.0.0.2"
 
     var relayedPorts: [Int] { cluster.nodes.filter { $0.peer.host == Self.relayHost && $0.listen != nil }.map { Int($0.peer.port) } }
@@ -44,7 +44,7 @@ struct DemoLayout {
         }
     }
 
-    /// One clear line here is better than three nodes that end at once.
+    /// Throws if a port is in use. One clear error is better than three nodes that exit immediately.
     private func checkPorts() throws(ExitFailure) {
         for node in cluster.nodes {
             let addresses = [("client", node.client), ("peer", node.peer)] + (node.http.map { [("http", $0)] } ?? [])
@@ -56,7 +56,7 @@ struct DemoLayout {
         }
     }
 
-    /// The same directory may run with a distance, and later without.
+    /// Switches the peer addresses to or from the relay, since the same directory may run with and without `--distance`.
     private static func routed(_ text: String, isRelayed: Bool) -> String {
         isRelayed
             ? text.replacing(/peer: 127\.0\.0\.1:(\d+),/) { "peer: \(relayHost):\($0.1), listen: 127.0.0.1," }

@@ -8,7 +8,7 @@ import DecreeSharding
 import DecreeStatus
 import Foundation
 
-/// `decree serve --join`: takes the cluster file from a running node. The operator has to change the file only there.
+/// `decree serve --join`: fetches the cluster file from a running node, so that the operator has to change it only there.
 package struct JoinedCluster {
     private let access: NodeAccess
     private let nodeName: String
@@ -26,7 +26,7 @@ package struct JoinedCluster {
         do throws(QueryError) {
             (text, epoch) = try fetch()
         } catch {
-            // Only a node that refuses all clients answers a password with NOAUTH. It may need this node to learn that it can open.
+            // NOAUTH despite a password means that the node refuses all clients. It may need this node running to learn that it can open.
             let refusesEverybody = error.code == .noauth && access.password != nil
             guard !error.isAnswer || refusesEverybody, FileLookup.mayExist(path) else {
                 throw .unavailable("--join \(access.endpoint): \(error)")
@@ -52,7 +52,7 @@ package struct JoinedCluster {
         output("\(path) has come from \(access.endpoint)")
     }
 
-    /// A file that is not valid any more has none, since the received one has to replace it.
+    /// Whether the existing file defines users. An invalid file counts as having none, since the received one has to replace it.
     private func hasUsers(at path: String) throws(ExitFailure) -> Bool {
         guard FileLookup.mayExist(path) else { return false }
         guard Glibc.access(path, R_OK) == 0 else { throw OutputFile.failure("read", path) }

@@ -24,7 +24,7 @@ package struct LocalNode {
         return Self.reaching(preview.cluster.encryption == nil ? preview.listeningAddress : preview.node.client).description
     }
 
-    /// Returns the address at which the node has answered. A request to log in or to encrypt is an answer too.
+    /// Pings the node, and returns the address at which it answered. An error that demands a login or TLS counts as an answer.
     package func ping() throws(ExitFailure) -> String {
         let address: Address = Self.reaching(try preview().listeningAddress)
         do throws(QueryError) {
@@ -35,7 +35,7 @@ package struct LocalNode {
         return address.description
     }
 
-    /// The variable alone protects a single node, so an operator may expect the same beside a cluster file.
+    /// Warns if DECREE_PASSWORD has no effect. It alone protects a single node, so an operator may expect the same with a cluster file.
     package func warnOfUnusedPassword() {
         guard (try? Secret.inEnvironment(Secret.passwordVariable)) != nil, let cluster = try? preview().cluster, cluster.users == nil,
             (try? LoginPreview(cluster, configurationPath: configurationPath, directory: directory))?.isOpen == true

@@ -7,7 +7,7 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// The start of `decree serve` without `--config`. The cluster file lies in the node's directory, and follows the options of each start.
+/// Prepares `decree serve` without `--config`. The cluster file is in the node's directory, and is updated from the options at each start.
 package struct SingleNode {
     private let node: LocalNode
     private let settings: SingleNodeSettings
@@ -19,13 +19,13 @@ package struct SingleNode {
         self.settings = settings
     }
 
-    /// Where commands look for a node: at the demo's first port, or at this one if only that is in use.
+    /// The default endpoint of commands: the demo's first port, or the single node's default port if only that is in use.
     package static var usualEndpoint: String {
         let demo = Address(host: "127.0.0.1", port: 7001)
         return (PortCheck.isFree(demo) && !PortCheck.isFree(SingleNodeFile.client) ? SingleNodeFile.client : demo).description
     }
 
-    /// Writes or updates the cluster file. A refusal changes nothing.
+    /// Writes or updates the cluster file. If the options are refused, nothing changes.
     package func prepare() throws(ExitFailure) {
         try checkIsWritable()
         let isNew: Bool = !FileLookup.mayExist(path)
@@ -60,7 +60,7 @@ package struct SingleNode {
         let file: ParsedFile = try SingleNodeFile.changed(former, by: settings, path: path)
         try checkLogin(file.cluster, at: file.cluster.nodes[0].client, followsOptions: true)
         guard file.text != former.text else { return }
-        // A node that runs there would take up the new users at once.
+        // Lock the directory, since a node that is running in it would adopt the new users immediately.
         let lock: NodeDirectoryLock
         do throws(StorageError) { lock = try NodeDirectoryLock(directory: node.directory) } catch { throw ExitFailure(error) }
         defer { lock.release() }
@@ -68,7 +68,7 @@ package struct SingleNode {
         try file.store(at: path)
     }
 
-    /// Other nodes rely on the file. The line that has begun the cluster still starts this node.
+    /// Leaves the file unchanged, since other nodes rely on it. The command line that created the cluster can still start this node.
     private func keep(_ preview: NodePreview) throws(ExitFailure) {
         let own: NodeDescription = preview.node
         guard settings.port ?? own.client.port == own.client.port else {
@@ -96,7 +96,7 @@ package struct SingleNode {
         }
         let login = try LoginPreview(cluster, configurationPath: path, directory: node.directory)
         let source: String = login.isDefaultOverridden ? "ACL SETUSER default holds until ACL LOAD" : "\(path) decides about the users"
-        // Beside an operator's own users, the variable may only be meant for commands.
+        // If the operator has defined other users, DECREE_PASSWORD may be meant only for client commands.
         let expectsPassword: Bool = cluster.users == nil || (settings.login == .password && hasOwnUsers)
         let isExposed: Bool = (expectsPassword || (settings.host != nil && followsOptions)) && !PortCheck.isLoopback(address)
         if isExposed, login.isOpen, settings.login != .open {
@@ -123,7 +123,7 @@ package struct SingleNode {
             throw .unavailable("port \(sentinel.port) can't be opened: choose another one with --sentinel-port")
         }
         guard let socket = own.socket, let problem = PortCheck.problem(with: socket) else { return }
-        // The first start has yet to make the node's directory.
+        // The socket may be in the node's directory, which the first start has not created yet.
         let isInDirectory: Bool = (socket.path as NSString).deletingLastPathComponent == URL(fileURLWithPath: node.directory).path
         guard isInDirectory, !FileManager.default.fileExists(atPath: node.directory) else { throw .unavailable(problem) }
     }

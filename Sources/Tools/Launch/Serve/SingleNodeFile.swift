@@ -6,10 +6,10 @@ import DecreeStatus
 /// The cluster file that `decree serve` writes for a single node, and its changes at later starts.
 enum SingleNodeFile {
     static let client = Address(host: "127.0.0.1", port: 6379)
-    /// The peer port is that much above the client port, as the bus port of Redis Cluster is.
+    /// The peer port's offset from the client port. It is the same as that of Redis Cluster's bus port.
     static let peerPortDistance: Int = 10_000
 
-    /// The peer port asks for no password, so it stays on loopback.
+    /// The initial cluster file. The peer port requires no password, so it stays on loopback.
     static func first(of node: LocalNode) throws(ExitFailure) -> ParsedFile {
         let text: String = """
             cluster: decree
@@ -22,7 +22,7 @@ enum SingleNodeFile {
         return try ParsedFile(text: text, name: node.configurationPath)
     }
 
-    /// False once an operator has added nodes, or prepared the addresses for them.
+    /// Whether the options may still rewrite the file. False once an operator has added nodes, or set up the addresses for them.
     static func followsOptions(_ cluster: ClusterDescription) -> Bool {
         cluster.nodes.count == 1 && cluster.nodes.allSatisfy { $0.peer.host == client.host && $0.listen == nil }
     }
@@ -31,7 +31,7 @@ enum SingleNodeFile {
         if case .text(Secret.users, _)? = cluster.users { true } else { false }
     }
 
-    /// The file has one node. Users that an operator has written stay. `path` is the name that errors use.
+    /// Applies `settings` to a file with one node. Users that an operator has defined stay. `path` is the name that errors use.
     static func changed(_ former: ParsedFile, by settings: SingleNodeSettings, path: String) throws(ExitFailure) -> ParsedFile {
         let file = try ParsedFile(text: text(of: former, with: settings.login), name: path)
         let node: NodeDescription = file.cluster.nodes[0]

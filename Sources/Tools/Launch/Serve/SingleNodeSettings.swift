@@ -2,7 +2,7 @@ package import DecreeClusterFile
 import DecreeSharding
 import Foundation
 
-/// What one start of a single node asks for. Nil keeps what the node's file says.
+/// The options of one start of a single node. A nil value keeps what the node's cluster file says.
 package struct SingleNodeSettings {
     package enum Login { case password, open }
 
@@ -54,7 +54,7 @@ package struct SingleNodeSettings {
         self.login = login
     }
 
-    /// The socket of a node that has had `former` so far.
+    /// The node's Unix socket after applying these settings to its `former` one.
     func socket(after former: UnixSocket?) throws(ExitFailure) -> UnixSocket? {
         guard let path = socketPath ?? former?.path else {
             guard socketMode == nil else { throw .usage("--socket-mode needs a socket: give --socket or DECREE_SOCKET") }

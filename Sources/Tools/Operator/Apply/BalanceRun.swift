@@ -9,13 +9,13 @@ import Foundation
 package struct BalanceRun {
     private let path: String
     private let access: NodeAccess
-    /// With these, the advice is only to split them.
+    /// The shards of `--split`. If there are any, the advice is only to split them.
     private let splitting: [String]
-    /// With these, it is only to empty them.
+    /// The nodes of `--drain`. If there are any, the advice is only to drain them.
     private let draining: [String]
-    /// When this process has last split each shard. Its files shrink only some minutes later.
+    /// When this process last split each shard. A shard's files shrink only some minutes after a split.
     private var splitAt: [String: Int] = [:]
-    /// Why a split of the advice was left out. The rest is carried out first.
+    /// Why an advised split failed. It is thrown after the rest of the advice was carried out.
     private var failedSplit: ExitFailure?
 
     private static let secondsBetweenSplits: Int = 3600
@@ -32,7 +32,8 @@ package struct BalanceRun {
         if try edited(file, status) != file.rows { printNow("write this into \(path), and run decree apply for \(status.title(access))") }
     }
 
-    /// Only a file that the cluster runs with is edited. Any other has changes of an operator, or would take such changes back.
+    /// Writes the advice into the file, and applies it. The file must match the running cluster: any other would have an operator's
+    /// unapplied changes, or would revert applied ones.
     package mutating func apply(waitSeconds: Int) throws(ExitFailure) {
         failedSplit = nil
         try carryOutAdvice(waitSeconds: waitSeconds)
@@ -50,7 +51,7 @@ package struct BalanceRun {
             // Files shrink only minutes after a split, so the advice right after one would be to split again.
             let isOfShards = unfinished.contains("shards/")
             if !draining.isEmpty || splitting.isEmpty && !isOfShards { return try carryOutAdvice(waitSeconds: waitSeconds) }
-            // The change may have been that of this same command, which must not split its shards once more.
+            // The unfinished change may come from an earlier run of this same command, which must not split its shards again.
             let changed = unfinished.split { $0 == "," || $0 == " " }
             let left = splitting.filter { !changed.contains("shards/\($0)") }
             guard !left.isEmpty else { return }
@@ -64,7 +65,7 @@ package struct BalanceRun {
         try change.run()
     }
 
-    /// Goes on after every failure: the next round may find the nodes back, or the file applied.
+    /// Balances periodically. It continues after every failure, since the nodes may be back or the file applied by the next round.
     package mutating func apply(everySeconds: Int, waitSeconds: Int) throws(ExitFailure) -> Never {
         _ = try ParsedFile(path: path)
         while true {
@@ -73,7 +74,7 @@ package struct BalanceRun {
         }
     }
 
-    /// A new file takes the place of the old one, so the directory counts too. Root could write a file that is marked read-only.
+    /// Whether the file may be replaced, which needs a writable directory too. It checks the mode, since root could write a read-only file.
     private var isWritable: Bool {
         let file = URL(fileURLWithPath: path).resolvingSymlinksInPath()
         var facts: stat = stat()
@@ -81,7 +82,7 @@ package struct BalanceRun {
             && [file, file.deletingLastPathComponent()].allSatisfy { FileManager.default.isWritableFile(atPath: $0.path) }
     }
 
-    /// The file to begin with, and the status of its nodes. A read-only file lacks the edits of earlier runs, so it gets the map's rows.
+    /// The cluster file and the status of its nodes. A read-only file lacks the edits of earlier runs, so the map's rows are used instead.
     private func present() throws(ExitFailure) -> (file: ParsedFile, status: ClusterStatus) {
         let file = try ParsedFile(path: path)
         let addresses: [String: Address] = try MapChange.presentAddresses(access, file.cluster, path)
@@ -122,7 +123,7 @@ package struct BalanceRun {
         return rows
     }
 
-    /// Prints the advice, and returns the file's rows with it.
+    /// Prints the advice, and returns the file's rows with the advice applied.
     private mutating func edited(_ file: ParsedFile, _ status: ClusterStatus) throws(ExitFailure) -> ClusterRows {
         var rows: ClusterRows = file.rows
         for shard in Set(splitting).sorted() { try split(shard, of: file.cluster, in: &rows, status) }
@@ -156,7 +157,7 @@ package struct BalanceRun {
         return rows
     }
 
-    /// Prints the lines that replace the shard's line. Both halves keep its other fields.
+    /// Splits a shard's line in `rows`, and prints the two new lines. Both halves keep its other fields.
     private mutating func split(_ name: String, of cluster: ClusterDescription, in rows: inout ClusterRows, _ status: ClusterStatus)
         throws(ExitFailure)
     {

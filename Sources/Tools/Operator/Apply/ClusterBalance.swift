@@ -1,7 +1,8 @@
 package import DecreeSharding
 package import DecreeStatus
 
-/// `decree balance`: suggests edits of the cluster file that even out the nodes' load. It depends only on the file and the nodes' status, and changes nothing.
+/// `decree balance`: suggests edits of the cluster file that even out the nodes' load. It depends only on the file and the nodes' status,
+/// and changes nothing.
 package struct ClusterBalance: Hashable, Sendable {
     package enum Advice: Hashable, Sendable {
         case nodes(shard: String, [String])
@@ -25,8 +26,8 @@ package struct ClusterBalance: Hashable, Sendable {
 
     // MARK: Replicas
 
-    /// Moves replicas from the node with the most to the one with the fewest, as long as that makes a difference. A shard stays in as many datacenters as
-    /// before. Shards with a replica on every node, or with witnesses, are left alone. So are drained nodes.
+    /// Moves replicas from the node with the most to the one with the fewest, as long as that improves the balance. A shard stays in as
+    /// many datacenters as before. It skips drained nodes, shards with witnesses, and shards with a replica on every node.
     private mutating func balancedReplicas() -> [[String]] {
         var hosts = cluster.shards.map { shard in
             cluster.nodes(of: shard).filter { !shard.witnesses.contains($0) }.compactMap { cluster.node($0)?.name }

@@ -6,7 +6,8 @@ import DecreeSharding
 import DecreeStatus
 import Foundation
 
-/// `decree apply`: writes the cluster file into the map, splits and merges shards, and brings their replicas to the nodes that the file names, while the cluster serves.
+/// `decree apply`: writes the cluster file into the map, splits and merges shards, and moves their replicas to the nodes that the file
+/// names, while the cluster serves.
 package struct ClusterChange {
     private let cluster: ClusterDescription
     private let path: String
@@ -18,8 +19,8 @@ package struct ClusterChange {
     private static let pollMilliseconds: UInt32 = 300
     private static let electionSecondsMax: Int = 10
 
-    /// `access` needs an endpoint only if no node has the address in the file yet. `waitSeconds` is the timeout for a move without progress. With `epoch`, the map has to be
-    /// at that epoch.
+    /// `access` needs an endpoint only if no node is at its address in the file yet. `waitSeconds` is the timeout for a move without
+    /// progress. With `epoch`, the map has to be at that epoch.
     package init(configurationPath: String, access: NodeAccess, epoch: Int?, waitSeconds: Int) throws(ExitFailure) {
         try self.init(
             try ParsedFile(path: configurationPath), path: configurationPath, access: access, epoch: epoch, waitSeconds: waitSeconds)
@@ -54,7 +55,7 @@ package struct ClusterChange {
         return !lines.isEmpty
     }
 
-    /// Returns once every shard is where it should be.
+    /// Carries out the plan, and returns once every shard is where it should be.
     package mutating func run() throws(ExitFailure) {
         try moveMapFromRemovedNodes()
         try map.wait {
@@ -88,7 +89,7 @@ package struct ClusterChange {
         }
     }
 
-    /// A node that was away may still have their files. Its status does not show that.
+    /// Asks all nodes to delete the files of removed shards. A node that was down may still have them, and its status does not show that.
     package mutating func deleteRemovedShards() throws(ExitFailure) {
         guard !cluster.removedShards.isEmpty else { return }
         let map = map
@@ -113,7 +114,8 @@ package struct ClusterChange {
 
     // MARK: Before anything is changed
 
-    /// A change may need an earlier move to be over. Only a leader says that, so an election would look like a move that has not begun.
+    /// The status, once pending elections have settled. A change may have to wait for an earlier key move, which only a leader reports.
+    /// During an election, that move would look as if it had not begun.
     private func statusAfterElections() throws(ExitFailure) -> ClusterStatus {
         let deadline = Deadline(Double(min(waitSeconds, Self.electionSecondsMax)))
         while true {
@@ -154,7 +156,7 @@ package struct ClusterChange {
         }
     }
 
-    /// A shard can pass on only keys that it has.
+    /// The unfinished split that has to end before `shard` can be added: its source can pass on only keys that it already has.
     private func awaitedSplit(before shard: ShardDescription, _ status: ClusterStatus) -> KeyMove? {
         guard !map.running.shards.contains(where: { $0.id == shard.id }) else { return nil }
         return cluster.shards.first { $0.id == shard.source }.flatMap { KeyMove(splitOff: $0, of: cluster, status) }
@@ -174,13 +176,14 @@ package struct ClusterChange {
         }
     }
 
-    /// Nil if they stay, or if the shard has none yet. An election must not let a move pass unchecked.
+    /// A shard's members before a move. Nil if they do not change, or if it has none yet. Without a leader it uses the known voters, so
+    /// that an election does not let a move skip the checks.
     private func formerMembers(in move: ReplicaMove, _ status: ClusterStatus) -> [String]? {
         let members: [String] = move.present.isEmpty ? status.voters(of: move.shard) ?? [] : move.present
         return members.isEmpty || Set(members) == Set(move.wanted) ? nil : members
     }
 
-    /// Only the nodes of `known` have to answer.
+    /// Why a move would cost a shard its majority, or nil. Only the nodes in `known` have to answer.
     private func missingMajority(_ status: ClusterStatus, among known: ClusterDescription) -> String? {
         for move in changes.moves(status) where formerMembers(in: move, status) != nil {
             let unreachable = move.wanted.filter { !status.answers($0) && known.node(named: $0) != nil }
@@ -193,7 +196,7 @@ package struct ClusterChange {
 
     // MARK: Steps
 
-    /// The other nodes stop talking to a removed node, so the map's replica has to move away first.
+    /// Moves the map's replicas off the nodes that are being removed. This comes first, since the others stop talking to a removed node.
     private mutating func moveMapFromRemovedNodes() throws(ExitFailure) {
         let map = map
         let removed = removed
@@ -205,7 +208,8 @@ package struct ClusterChange {
         }
     }
 
-    /// Comes before the map is written, since nodes with the new map look for the keys only in their source.
+    /// Cancels the splits of removed shards. It runs before the map is written, since nodes with the new map seek the keys only in the
+    /// source.
     private func callOffSplits() throws(ExitFailure) {
         try map.wait { () throws(ExitFailure) in
             let status: ClusterStatus = map.status()
@@ -216,7 +220,7 @@ package struct ClusterChange {
         }
     }
 
-    /// A shard for keys that had none gets nothing from a split.
+    /// Gives the function libraries to the shards that were added for unowned keys. No split brings them there.
     private func finishAddedShards() throws(ExitFailure) {
         for shard in cluster.owners where shard.isAdded {
             try map.wait {

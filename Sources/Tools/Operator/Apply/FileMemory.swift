@@ -4,7 +4,7 @@ package import DecreeSharding
 
 /// Adds to an operator's cluster file what only the running cluster knows (`ClusterRows.remembered`).
 package enum FileMemory {
-    /// The result is the same for a cluster that runs with it already.
+    /// Returns the file with those rows. It is idempotent: the result is the same if the cluster already runs with it.
     package static func add(of running: ClusterDescription, to file: ParsedFile, name: String) throws(ExitFailure) -> ParsedFile {
         var rows: ClusterRows = file.rows
         let known: [ShardID: ShardDescription] = Dictionary((running.shards + running.removedShards).map { ($0.id, $0) }) { $1 }
@@ -12,7 +12,7 @@ package enum FileMemory {
         let added: [String] = all.filter { shard in
             known[shard.id]?.isAdded ?? (shard.source == nil && !running.owners.contains { $0.keys.overlaps(shard.keys) })
         }.map(\.name)
-        // A file that has none of the cluster's shards is refused for that.
+        // Add no such row to a file that has none of the cluster's shards, which is refused for that reason.
         rows.set("settings/added", to: added.isEmpty || !all.contains { known[$0.id] != nil } ? nil : "[\(added.joined(separator: ", "))]")
         rows.set("settings/placed", to: nil)
         let fresh: ClusterDescription = try rows.cluster(source: name)
@@ -37,7 +37,7 @@ package enum FileMemory {
         return fields.isEmpty ? nil : "{ \(fields.joined(separator: ", ")) }"
     }
 
-    /// New nodes take replicas from the nodes with the most, until they have about as many. No shard loses a datacenter by that.
+    /// Moves replicas from the fullest nodes to the new nodes, until these have about as many. No shard loses a datacenter in the process.
     private static func sharing(_ cluster: ClusterDescription, with new: [NodeID], movable: Set<String>) -> [[NodeID]] {
         var hosts: [[NodeID]] = cluster.shards.map(cluster.nodes)
         var loads: [NodeID: Int] = Dictionary(hosts.joined().map { ($0, 1) }, uniquingKeysWith: +)

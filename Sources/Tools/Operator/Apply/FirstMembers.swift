@@ -2,8 +2,8 @@ import DecreePaxos
 package import DecreeSharding
 package import DecreeStatus
 
-/// The shards to which a cluster file gives other nodes. A group that has not begun takes the map's nodes as its first members. It would
-/// never begin with an empty replica beside restored ones, or with a replica on another node. The map therefore has to wait for it.
+/// Delays a new map until the shards that it moves to other nodes have bootstrapped. A group takes the map's nodes as its first members. It
+/// would never bootstrap with an empty replica next to restored ones, or with a replica on another node.
 package struct FirstMembers {
     private let running: ClusterDescription
     private let moves: [(shard: ShardDescription, leaving: [String])]
@@ -26,7 +26,7 @@ package struct FirstMembers {
         }
     }
 
-    /// A shard that waits for its keys may leave a node that is lost.
+    /// Whether the shard has bootstrapped. As an exception, a shard that still waits for its keys may move off a lost node.
     private func mayMove(_ shard: ShardDescription, awayFrom leaving: [String], _ status: ClusterStatus) -> Bool {
         let replicas: [(node: ClusterStatus.Answer, replica: StatusDocument.Shard)] = status.replicas(of: shard.name)
         if replicas.contains(where: { $0.replica.role != "unborn" }) { return true }

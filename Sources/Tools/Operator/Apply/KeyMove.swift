@@ -8,18 +8,19 @@ package struct KeyMove: Hashable, Sendable {
     package let isMerge: Bool
     /// The source's leader, if it is known. It moves the keys.
     package let leader: String?
-    /// False if it has not begun, and also if the source has no leader, or a new one that has yet to read its table.
+    /// Whether the leader reports the move. False if it has not begun, or if the source has no leader or a new one that has not read its
+    /// table yet.
     let isReported: Bool
     private let keys: String
 
-    /// Nil if the shard has its keys.
+    /// The move that gives a split-off shard its keys. Nil if the shard has its keys.
     package init?(splitOff shard: ShardDescription, of cluster: ClusterDescription, _ status: ClusterStatus) {
         guard let source = shard.source.flatMap({ cluster.history[$0] }), !source.isRemoved else { return nil }
         let keys: KeyRange = cluster.history.isTarget(shard) ? cluster.history.firstRange(of: shard) : shard.keys
         self.init(keys, from: source.name, to: shard.name, isMerge: false, status)
     }
 
-    /// Nil if the shard has given all its keys away, or is not to.
+    /// The move that merges a shard into its target. Nil if it has no target, or has given all its keys away.
     package init?(merging shard: ShardDescription, of cluster: ClusterDescription, _ status: ClusterStatus) {
         guard let target = cluster.history.target(of: shard) else { return nil }
         self.init(shard.keys, from: shard.name, to: target.name, isMerge: true, status)

@@ -11,10 +11,10 @@ import Foundation
 struct MapChange {
     /// The nodes' configuration when the command began.
     let running: ClusterDescription
-    /// The same as `former` where the map has the file already.
+    /// The map to write. Equal to `former` if the map already has the file.
     let next: ClusterMap
     let former: ClusterMap
-    /// The operator's file, with what the cluster remembers.
+    /// The operator's file, plus the rows that `FileMemory` adds.
     let file: ParsedFile
     private let path: String
     private let access: NodeAccess
@@ -23,7 +23,7 @@ struct MapChange {
     private let effects: [String: FileEffect]
     private let reads: ReadsChange
 
-    /// A new cluster needs time to create its map, and so does an election.
+    /// How long to retry reading the map. A new cluster needs time to create it, and an election takes time too.
     private static let readingSeconds = 10
     private static let timeoutSeconds = 30
     private static let endpointAdvice: String =
@@ -51,7 +51,7 @@ struct MapChange {
                 try Self.cluster(of: node, gather(), access)
             }
         if let endpointFailure {
-            // Beside a tunnel that has ended, the file's addresses may lead to another cluster of the same name.
+            // If the endpoint was a tunnel that has closed, the file's addresses may lead to another cluster of the same name.
             let isOwn: Bool = running.nodes.contains { $0.client.description == access.endpoint }
             guard isOwn || given.rows.keys(changedSince: former.rows).allSatisfy(ClusterRows.remembered.contains) else {
                 throw endpointFailure
@@ -63,7 +63,7 @@ struct MapChange {
         let releases = ReleaseCheck(
             from: running, rows: former.rows, isOfFile: former.epoch <= ClusterMap.firstEpoch, to: file)
         if let blocker = releases.blocker(status) { throw .configuration(blocker) }
-        // An earlier release would refuse the further lines. A map that has them keeps them, or its shards would move.
+        // An earlier release would refuse the remembered rows. But a map that already has them keeps them, or its shards would move.
         if !status.showsEarlierRelease || ClusterRows.remembered.contains(where: { former.rows.values[$0] != nil }) {
             file = try FileMemory.add(of: running, to: given, name: path)
         }
@@ -76,7 +76,7 @@ struct MapChange {
         let isInMap =
             former.rows == file.rows && status.newestMap?.isRecovered != true
             && (former.change != nil || effects.values.allSatisfy { $0 == .same })
-        // After the loss of a map, a node may be ahead of the new one.
+        // After the map was lost, a node may have a higher epoch than the new map.
         let newestEpoch = max(former.epoch, status.newestMap?.epoch ?? 0)
         let keys = file.rows.keys(changedSince: former.rows)
         let subject = keys.isEmpty ? "the nodes' own files" : keys.prefix(8).joined(separator: ", ") + (keys.count > 8 ? " and more" : "")
@@ -87,7 +87,7 @@ struct MapChange {
         self.effects = effects
     }
 
-    /// Empty if the map and all nodes have the file.
+    /// The plan's lines. Empty if the map and all nodes already have the file.
     var plan: [String] {
         guard let change = next.change else { return [] }
         var lines = ["map: epoch \(former.epoch) " + (next == former ? "goes on with \(change)" : "→ \(next.epoch)")]
@@ -119,7 +119,7 @@ struct MapChange {
         var current = status()
         for name in file.cluster.nodes.map(\.name) {
             if try deliver(json, to: name, &current) { continue }
-            // A broken tunnel looks as if all nodes were down. They would all restart at once after the change.
+            // A broken tunnel looks as if all nodes were down. Skipping them all would make them restart simultaneously after the change.
             try wait {
                 current = status()
                 return current.nodes.contains { $0.status != nil } ? nil : "no node answers any more: run this again"
@@ -161,7 +161,7 @@ struct MapChange {
 
     private func names(_ effect: FileEffect) -> [String] { file.cluster.nodes.map(\.name).filter { effects[$0] == effect } }
 
-    /// Nil if the node does not answer.
+    /// Sends `DECREE MAP TAKE` to a node. Nil if the node does not answer.
     private func sendTake(_ node: String, _ arguments: [String], _ status: ClusterStatus) throws(ExitFailure) -> Reply? {
         guard status.answers(node) else { return nil }
         do throws(QueryError) { return try status.ask(node, ["MAP", "TAKE"] + arguments, access, seconds: Self.timeoutSeconds) } catch {
@@ -170,7 +170,7 @@ struct MapChange {
         }
     }
 
-    /// Nil if the node does not answer.
+    /// Asks a node what effect the file would have on it. Nil if the node does not answer.
     private static func effect(
         of file: ParsedFile, _ path: String, on node: String, _ status: ClusterStatus, _ access: NodeAccess
     ) throws(ExitFailure) -> FileEffect? {
@@ -208,7 +208,7 @@ struct MapChange {
         return addresses
     }
 
-    /// A node that does not answer at its new address may still listen at its former one.
+    /// Gathers the status. A node that does not answer at its new address is tried at its former one.
     private static func status(_ cluster: ClusterDescription, _ running: ClusterDescription, _ access: NodeAccess) -> ClusterStatus {
         let status = ClusterStatus.gather(cluster, access)
         let moved = running.nodes.filter { !status.answers($0.name) && cluster.node(named: $0.name)?.client ?? $0.client != $0.client }
@@ -229,7 +229,7 @@ struct MapChange {
         }
     }
 
-    /// Sends `DECREE MAP` to the map's leader, or else to any node that has had the map, until there is a definite answer.
+    /// Sends `DECREE MAP` to the map's leader, or else to any node that has received a map, until there is a definite answer.
     private static func askMap(
         _ arguments: [String], _ access: NodeAccess, seconds: Int, status gather: () -> ClusterStatus
     ) throws(ExitFailure) -> (node: String, reply: Reply) {
@@ -250,7 +250,7 @@ struct MapChange {
 }
 
 extension ClusterStatus {
-    /// Why a shard would stop serving while this node starts again. Nil if none would, or if that can't be avoided: with fewer than three voters.
+    /// Why a shard would stop serving while this node restarts. Nil if none would, or if that is unavoidable, with fewer than three voters.
     fileprivate func blocker(toRestartOf node: String) -> String? {
         guard let shards = nodes.first(where: { $0.name == node })?.status?.shards else { return "\(node) does not answer" }
         for shard in shards where shard.voters.contains(node) {
@@ -263,7 +263,8 @@ extension ClusterStatus {
 }
 
 extension ClusterStatus {
-    /// A node that does not answer shows only in the level of its groups. A new group is never at the second level.
+    /// Whether a node may run an earlier release. For a node that does not answer, only the feature level of its groups shows that. A new
+    /// group is never at level 2.
     fileprivate var showsEarlierRelease: Bool {
         withMap.nodes.compactMap(\.status).contains { node in
             node.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue

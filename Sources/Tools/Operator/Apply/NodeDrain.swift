@@ -2,7 +2,7 @@ package import DecreeClusterFile
 import DecreePaxos
 package import DecreeSharding
 
-/// `decree balance --drain`: gives each replica of some nodes another node, and leaves all other replicas where they are.
+/// `decree balance --drain`: moves every replica on the given nodes to another node, and leaves all other replicas where they are.
 package struct NodeDrain {
     private let cluster: ClusterDescription
     private let leaving: [NodeID]
@@ -34,7 +34,7 @@ package struct NodeDrain {
             let new: [NodeID] = next.filter { !kept.contains($0) }
             let witnesses: [NodeID] = shard.witnesses.filter(kept.contains) + new.prefix(shard.witnesses.count(where: leaving.contains))
             let losesLeader: Bool = shard.preferredLeader.map(leaving.contains) ?? false
-            // Such a shard gets its replica back when the mark goes.
+            // A shard that is on every node gets no `nodes:` list, so that it regains its replica when `drained` is removed.
             let staysEverywhere: Bool = marksNodes && Self.isOnEveryNode(shard, rows)
             rows.change(
                 shard: shard.name, dropping: ["replicas", "witnesses"] + (losesLeader ? ["leader"] : []),

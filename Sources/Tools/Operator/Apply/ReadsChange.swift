@@ -1,7 +1,7 @@
 import DecreePaxos
 package import DecreeSharding
 
-/// What `decree apply` says about the `reads` of a cluster file.
+/// The lines of `decree apply`'s plan about changes to the `reads` setting.
 package struct ReadsChange {
     private let running: ClusterDescription
     private let next: ClusterDescription
@@ -11,7 +11,7 @@ package struct ReadsChange {
         self.next = next
     }
 
-    /// A line for each mode to which shards change.
+    /// One line for each read mode that some shard changes to.
     package var plan: [String] {
         let former: [ShardID: ReadMode] = Dictionary(running.shards.map { ($0.id, running.reads(of: $0)) }) { $1 }
         // A shard that is split off does not inherit the `reads` of its source, so the split may change it for those keys.

@@ -3,12 +3,12 @@ import DecreePaxos
 package import DecreeSharding
 package import DecreeStatus
 
-/// Keeps the fields of this release out of the map until every node knows them.
+/// Keeps the cluster file fields that are new in this release out of the map, until every node supports them.
 package struct ReleaseCheck {
     private let running: ClusterDescription
     private let runningRows: ClusterRows
     private let next: ParsedFile
-    /// Whether `running` is only one node's file. The other nodes have not had to parse it.
+    /// Whether `running` comes from one node's file instead of the map. If so, the other nodes have never had to parse it.
     private let isOfFile: Bool
 
     package init(from running: ClusterDescription, rows: ClusterRows, isOfFile: Bool, to next: ParsedFile) {

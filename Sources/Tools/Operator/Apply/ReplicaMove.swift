@@ -1,8 +1,8 @@
 package import DecreeSharding
 package import DecreeStatus
 
-/// The remaining steps that bring a shard's replicas to the nodes that the cluster file names. They depend only on the nodes' status, so `decree apply` can be
-/// interrupted at any time, and run again from any machine.
+/// The remaining steps that move a shard's replicas to the nodes that the cluster file names. They depend only on the nodes' status, so
+/// `decree apply` can be interrupted at any time, and run again from any machine.
 package struct ReplicaMove: Hashable, Sendable {
     package enum Step: Hashable, Sendable {
         /// The node has to create an empty replica, which then waits to become a member.
@@ -25,7 +25,7 @@ package struct ReplicaMove: Hashable, Sendable {
     private let presentWitnesses: [String]
     /// The current members, according to the leader. Empty without a leader.
     package let present: [String]
-    /// How much a new replica has to copy, as far as is known.
+    /// How many bytes a new replica has to copy. 0 if that is unknown.
     package let byteCount: UInt64
     /// Empty once the shard is where it should be.
     package let steps: [Step]
@@ -64,8 +64,9 @@ package struct ReplicaMove: Hashable, Sendable {
         steps = open.isEmpty ? status.uninformedMembers(view).prefix(1).map { .wait("\($0) has yet to store who the members are") } : open
     }
 
-    /// A replica keeps its role for life. So a member that is to have the other role leaves the group, and comes back as a new replica. One member
-    /// does so at a time. Witnesses go first, and full replicas stay meanwhile, so that the shard keeps as many tables as it can.
+    /// The members to ask for next. A replica can't switch between witness and full replica, so a member that changes its role leaves the
+    /// group and returns as a new replica, one member at a time. Witnesses go first, and full replicas stay meanwhile, so that the shard
+    /// keeps as many tables as it can.
     private static func nextMembers(
         after members: [StatusDocument.GroupMember], wanted: [String], witnesses: [String], answers: (String) -> Bool
     ) -> [String] {
@@ -121,7 +122,8 @@ package struct ReplicaMove: Hashable, Sendable {
 }
 
 extension ClusterStatus {
-    /// Whether most members have all slots that earlier members voted on. Only then could the group recover without the files of former members.
+    /// Whether a majority of the voters has all slots that earlier members voted on. Only then could the group recover without the files of
+    /// former members.
     func storesWholeLog(_ leader: StatusDocument.Shard, shard: String) -> Bool {
         let voters = (leader.members ?? []).filter(\.isVoter)
         let complete = voters.filter { replica(of: shard, on: $0.node)?.hasStoredConfiguration(of: leader) == true }
@@ -130,7 +132,7 @@ extension ClusterStatus {
         return complete.count > voters.count / 2
     }
 
-    /// The running members that would still count on former members, if they lost the leader now or restarted.
+    /// The running members that would still depend on former members, if they lost the leader now or restarted.
     func uninformedMembers(_ leader: StatusDocument.Shard) -> [String] {
         (leader.members ?? []).filter { member in
             // A member that has lost its directory learns nothing until it is replaced.
@@ -142,7 +144,7 @@ extension ClusterStatus {
 }
 
 extension StatusDocument.Shard {
-    /// Releases before 0.4.0 say only what they have in memory.
+    /// Whether this replica has stored the leader's configuration. Releases before 0.4.0 report only what they have in memory.
     fileprivate func hasStoredConfiguration(of leader: StatusDocument.Shard) -> Bool {
         configuration == leader.configuration && isConfigurationPending == false && isConfigurationStored != false
     }

@@ -3,8 +3,8 @@ package import DecreeRESP
 package import DecreeSharding
 package import DecreeStatus
 
-/// The second part of `decree apply`: splits and merges shards and moves replicas, in rounds. Each round uses a fresh status. It has no socket and no clock, so the
-/// simulator runs it too.
+/// The second part of `decree apply`: splits and merges shards and moves replicas, in rounds. Each round uses a fresh status. It uses no
+/// socket and no clock, so the simulator can run it too.
 package struct ShardChanges {
     /// Sends a `DECREE` command to a node, with a timeout.
     package typealias Ask = (_ node: String, _ arguments: [String], _ seconds: Int) -> Result<Reply, QueryError>
@@ -18,18 +18,18 @@ package struct ShardChanges {
 
     private let cluster: ClusterDescription
     private var progress: ProgressLines
-    /// Why each shard was blocked in the last round. Most causes pass at once, so only one that repeats is printed.
+    /// Why each shard was blocked in the last round. Most causes are transient, so only one that repeats is printed.
     private var blockers: [String: String] = [:]
     /// When each shard's count of copied keys was last printed.
     private var countedAt: [String: Int] = [:]
-    /// The pairs of a removed shard and a node that has no replica of it.
+    /// The `[shard, node]` pairs for which the node is known to have deleted its replica of a removed shard.
     private var deleted: Set<[String]> = []
 
     private static let secondsBetweenCounts: Int = 5
-    /// Each move copies a whole table, and every node has other work to do.
+    /// The most concurrent moves. Each copies a whole table, and every node has other work to do.
     private static let movesMax: Int = 4
     private static let timeoutSeconds: Int = 5
-    /// A node that removes a replica first lets its clients' commands finish.
+    /// The timeout for removing a replica. The node first lets its clients' commands finish.
     private static let removingSeconds: Int = 30
 
     package init(to cluster: ClusterDescription, output: @escaping (String) -> Void) {
@@ -69,7 +69,7 @@ package struct ShardChanges {
 
     // MARK: What is left to do
 
-    /// In an order in which they can end. A shard gets its own keys first, and then those next to them.
+    /// The pending key moves, in an order in which they can finish. A shard gets its own keys first, and then the adjacent ones.
     package func keyMoves(_ status: ClusterStatus) -> [KeyMove] {
         let splits: [KeyMove] = cluster.shards.compactMap { KeyMove(splitOff: $0, of: cluster, status) }
         let merges: [KeyMove] = cluster.shards.compactMap { KeyMove(merging: $0, of: cluster, status) }
@@ -84,7 +84,7 @@ package struct ShardChanges {
         }
     }
 
-    /// The map does not wait for an unreachable node.
+    /// The wanted replicas of the map's group. It leaves out unreachable nodes that are not voters yet, so that it does not wait for them.
     private func mapGroup(among nodes: [NodeDescription], _ status: ClusterStatus) -> ShardDescription {
         let voters = status.mapVoters
         return ClusterDescription.map(among: nodes.filter { status.answers($0.name) || voters.contains($0.name) })
@@ -92,7 +92,8 @@ package struct ShardChanges {
 
     private static let handoverDelaySecondsMax = 5
 
-    /// Leaders hand over by themselves, to a node that runs and keeps up, unless its disk is slow, or they have backed off from it.
+    /// The handovers to wait for. A leader hands over on its own to a preferred node that runs and keeps up, unless that node's disk is
+    /// slow or the leader is backing off from it.
     func leaderMoves(_ status: ClusterStatus) -> [(shard: String, line: String)] {
         cluster.shards.compactMap { shard in
             guard let wanted = shard.preferredLeader.flatMap({ cluster.node($0)?.name }), status.answers(wanted),
@@ -106,12 +107,12 @@ package struct ShardChanges {
 
     // MARK: Steps
 
-    /// Returns the shards that a node which answers may still have.
+    /// Asks the nodes to delete their replicas of removed shards. Returns the shards that a reachable node may still have.
     mutating func deleteRemovedShards(_ status: ClusterStatus, _ ask: Ask) -> [String] {
         cluster.removedShards.map(\.name).filter { shard in
             var isLeft: Bool = false
             for node in cluster.nodes.map(\.name) where status.answers(node) && !deleted.contains([shard, node]) {
-                // A node that still lists the shard has yet to take up the map.
+                // A node that still lists the shard has not adopted the new map yet.
                 if status.replica(of: shard, on: node) == nil,
                     case .success = ask(node, ["REPLICA", "REMOVE", shard], Self.removingSeconds)
                 {
@@ -124,7 +125,8 @@ package struct ShardChanges {
         }
     }
 
-    /// A new shard waits for all of its first members. Some may have been named only after they had learnt of the shard.
+    /// Creates the missing replicas of new shards. A new shard waits for all of its first members, and a node may have been made one only
+    /// after it had learned of the shard.
     private func addFirstReplicas(_ status: ClusterStatus, _ ask: Ask) {
         for shard in cluster.shards where (shard.source != nil || shard.isAdded) && status.leader(of: shard.name) == nil {
             for node in cluster.nodes(of: shard).compactMap({ cluster.node($0) })
@@ -151,7 +153,7 @@ package struct ShardChanges {
             }
         }
         guard progress.lines.updateValue(line, forKey: move.description) != line else { return }
-        // The number of keys grows all the time.
+        // The count of copied keys changes constantly, so print it only every few seconds.
         let isCount = line.first?.isNumber ?? false
         if isCount, second < countedAt[move.shard, default: 0] + Self.secondsBetweenCounts { return }
         if isCount { countedAt[move.shard] = second }

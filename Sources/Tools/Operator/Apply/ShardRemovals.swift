@@ -3,10 +3,10 @@ package import DecreeRESP
 package import DecreeSharding
 package import DecreeStatus
 
-/// The shards that a cluster file marks as removed, and the running nodes still have. The map may lose a shard only once no keys can be there.
+/// The shards that a cluster file marks as removed, but the running nodes still have. The map may drop one only once it can have no keys.
 package struct ShardRemovals {
     private let running: ClusterDescription
-    /// `running` is one node's file, since no change has been written into the map yet.
+    /// Whether `running` comes from one node's file, because no change has been written into the map yet.
     private let isOfFile: Bool
     private let shards: [ShardDescription]
     /// Merged shards that `running` has removed already.
@@ -48,12 +48,12 @@ package struct ShardRemovals {
         }
     }
 
-    /// Nil unless the running nodes know of the shard's merge.
+    /// The running cluster's description of the shard. Nil unless it has the same merge target.
     private func merging(_ shard: ShardDescription) -> ShardDescription? {
         running.shards.first { $0.id == shard.id && $0.target == shard.target }
     }
 
-    /// Why a merged shard is still needed. That passes within seconds, unless another participant is down.
+    /// Why a merged shard is still needed, or nil. That clears within seconds, unless another participant of a transaction is down.
     package func delay(_ status: ClusterStatus) -> String? {
         for name in shards.filter({ !$0.isCalledOff }).map(\.name) {
             let moves: [StatusDocument.KeyMove] = status.leader(of: name).flatMap { status.replica(of: name, on: $0)?.keyMoves } ?? []
@@ -63,11 +63,11 @@ package struct ShardRemovals {
         return nil
     }
 
-    /// Has the sources of new shards keep their keys. Returns the first refusal, and nil once all have agreed.
+    /// Asks the sources of cancelled splits to keep their keys. Returns the first refusal, or nil once all have agreed.
     package func callOffSplits(_ status: ClusterStatus, ask: (String, [String], Int) -> Result<Reply, QueryError>) -> (
         shard: String, error: QueryError
     )? {
-        // A shard that never gets its keys passes none on.
+        // Skip a split whose source is cancelled too: a shard that never gets its keys passes none on.
         for shard in shards where shard.isCalledOff && running.history[shard.id] != nil {
             guard let source = shard.source.flatMap({ running.history[$0] }),
                 !shards.contains(where: { $0.id == source.id && $0.isCalledOff })

@@ -7,7 +7,7 @@ import DecreeSharding
 import DecreeStatus
 import Foundation
 
-/// `decree recover`: has the last node of a cluster become a cluster of its own, and says what may be missing.
+/// `decree recover`: turns the last surviving node into a cluster of its own, and reports what may be missing.
 package struct MajorityRecovery {
     private let access: NodeAccess
     private let survivor: StatusDocument
@@ -15,7 +15,7 @@ package struct MajorityRecovery {
     private let others: [String]
 
     private static let listedMax: Int = 24
-    /// A node that has started again raises its shards' feature level a moment after their elections.
+    /// How long to wait until the node serves. After a restart it raises its shards' feature level only a moment after their elections.
     private static let servingSeconds: Double = 60
 
     /// Throws unless the node at the endpoint is the only one with data, and has every shard.
@@ -57,7 +57,7 @@ package struct MajorityRecovery {
         if let stopped = survivor.shards.first(where: { $0.stoppedByDamage != nil }) {
             throw .configuration("\(survivor.node) has stopped its damaged replica of \(stopped.name): \(stopped.stoppedByDamage ?? "")")
         }
-        // Whether these have keys shows only in the tables.
+        // Exempt the shards of a split or merge: only their tables show whether they have keys.
         let cluster: ClusterDescription? = try? MapChange.cluster(of: survivor.node, status, access)
         let moving: [String] = (cluster?.shards ?? []).filter { $0.source != nil || $0.target != nil }.map(\.name)
         let lacking: [String] = survivor.shards.filter { !$0.hasKeys || $0.role == "stranger" && $0.appliedUpTo == 0 }.map(\.name)
@@ -65,7 +65,7 @@ package struct MajorityRecovery {
         guard lacking.isEmpty else { throw .configuration("\(survivor.node) has no keys of \(NameList.text(lacking)): \(manual)") }
     }
 
-    /// `lost` has to name all other nodes. A partition looks the same from here, and two clusters would serve afterwards.
+    /// `lost` must name all other nodes, as a confirmation. A partition looks the same from here, and would leave two clusters serving.
     package func run(lost: [String]) throws(ExitFailure) {
         printNow(completeness)
         guard Set(lost) == Set(others) else {
@@ -74,7 +74,7 @@ package struct MajorityRecovery {
                     + "and add --lost \(others.joined(separator: ","))")
         }
         do throws(QueryError) { _ = try ask("NOW") } catch {
-            // The node may stop before its answer has left.
+            // The node may stop before it has sent its answer.
             guard !error.isAnswer else { throw .configuration("\(survivor.node): \(error.reason)") }
         }
         printNow("\(survivor.node) stops, and makes new replicas from its tables and logs")
@@ -106,7 +106,7 @@ package struct MajorityRecovery {
         try NodeClient(Address(client: access.endpoint), access).ask(["DECREE", "RECOVER", word], timeoutSeconds: 30)
     }
 
-    /// The copies take as long as they take, and the node does not answer meanwhile.
+    /// Waits for the node's report, without a timeout: copying can take any time, and the node does not answer meanwhile.
     private func report() throws(ExitFailure) -> [String] {
         var progress = PeriodicLine()
         var text: String?

@@ -23,7 +23,7 @@ package struct Replacement {
     /// Returns once the node's present incarnation votes in every shard.
     package mutating func run() throws(ExitFailure) {
         var status = try ClusterStatus.gather(from: access).withMap
-        // A script starts the node and this command at the same moment.
+        // Wait briefly for the node, since a script may start it and this command at the same moment.
         let start = Deadline(Double(min(waitSeconds, 5)))
         while status.nodes.contains(where: { $0.name == node && $0.status == nil }), start.pause(milliseconds: 20) {
             status = try ClusterStatus.gather(from: access).withMap
@@ -62,7 +62,7 @@ package struct Replacement {
         printNow("\(node) votes in every shard")
     }
 
-    /// Says what to do if only shards are left that have begun empty. A shard that is merely slow to begin does so within the wait.
+    /// Advice for when the only remaining shards are those that began empty. A shard that is merely slow to begin does so within the wait.
     private func adviceForEmptyShards(_ steps: [(String, Step)], _ status: ClusterStatus) -> String? {
         let empty = steps.filter { $0.1 == .servesNothing }.map(\.0)
         guard !empty.isEmpty, steps.allSatisfy({ [.votes, .servesNothing].contains($0.1) }) else { return nil }
@@ -88,11 +88,11 @@ package struct Replacement {
 
     package enum Step: Hashable {
         case votes
-        /// The node votes in a shard that has lost all its replicas, and has not begun again.
+        /// The node votes in a shard that lost all its replicas, and does not serve again yet.
         case servesNothing
-        /// This directory belonged to a voter, and has lost its promises. It can't become a member again.
+        /// The directory belonged to a voter, and has lost its promises. It can't become a member again.
         case hasForgotten
-        /// The node has started with a file that places the shard elsewhere, or gives the node another role than its member has.
+        /// The node started with a file that places the shard elsewhere, or that gives the node a different role than it has in the group.
         case needsReplica(isWitness: Bool)
         /// The leader has to be asked for the replacement.
         case ask(leader: String)
@@ -106,7 +106,7 @@ package struct Replacement {
         case noReport
     }
 
-    /// The node's own list would not do: the node may stop answering, or have an old map.
+    /// The shards in which the node should vote. Its own list can't be used, since it may stop answering or have an old map.
     private func shards(of status: ClusterStatus) -> [String] {
         status.shardNames.filter { shard in
             guard status.leader(of: shard) == nil else { return status.isMember(node, shard) }
