@@ -9,14 +9,14 @@ package struct CallChecks: Sendable {
     private let calls: [ClientCall]
     private let clocksAreRightUntil: Instant
 
-    /// `calls` are in the order in which the clients made them. From `clocksAreRightUntil` on, the wall clocks of a quorum may be wrong, and
-    /// keys may expire early.
+    /// `calls` are in the order in which the clients made them. From `clocksAreRightUntil` on, the wall clocks of a quorum may be wrong,
+    /// and keys may expire early.
     package init(_ calls: [ClientCall], clocksAreRightUntil: Instant = .distantFuture) {
         self.calls = calls
         self.clocksAreRightUntil = clocksAreRightUntil
     }
 
-    /// Every call is answered, with an outcome that the command can have, unless the node's process ended first.
+    /// Checks that every call is answered with an outcome that its command can have, unless the node's process ended first.
     package func answers(isStillUp: (NodeID, _ boot: UInt64) -> Bool) -> [String] {
         calls.compactMap { call in
             switch call.reply {
@@ -48,7 +48,7 @@ package struct CallChecks: Sendable {
         }
     }
 
-    /// A value that lives for a time may be deleted at any moment from then on, and does not come back.
+    /// Models the expiry of a value with a TTL, as a conditional delete that may take effect at any time after the TTL has run out.
     private func expiry(of call: ClientCall) -> KeyModel.Call? {
         guard let lifetime = call.lifetime, let value = call.input.tag else { return nil }
         let earliest = max(call.invokedAt, min(call.invokedAt + lifetime, clocksAreRightUntil))
@@ -56,7 +56,7 @@ package struct CallChecks: Sendable {
             process: -1 - call.number, input: .deleteIfEqual(expected: value), invoked: UInt64(earliest.nanoseconds), outcome: .unknown)
     }
 
-    /// Nil if the call says nothing about the key.
+    /// The call's outcome for the linearizability checker. Nil if the call says nothing about the key.
     private func outcome(of call: ClientCall) -> KeyModel.Call.Outcome? {
         switch (call.reply, call.answeredAt) {
         case (.outcome?, let at?): return call.result.map { .returned($0, at: UInt64(at.nanoseconds)) }
@@ -66,7 +66,7 @@ package struct CallChecks: Sendable {
     }
 
     /// Compares the log with what the clients were told. Each write takes effect at most once, and the writes of one process take effect in
-    /// the order in which they were handed over.
+    /// the order in which they were submitted.
     package func effects(of effective: [SessionCommand]) -> [String] {
         var counts: [String: Int] = [:]
         for command in effective { if let tag = command.mutation.tag { counts[tag, default: 0] += 1 } }
@@ -86,7 +86,7 @@ package struct CallChecks: Sendable {
         return problems + counters(effective) + sequences(effective) + order(effective)
     }
 
-    /// A counter includes every acknowledged increment, and at most the increments with an unknown outcome besides.
+    /// Checks that a counter includes every acknowledged increment, and otherwise only increments with an unknown outcome.
     private func counters(_ effective: [SessionCommand]) -> [String] {
         var increments: [String: Int] = [:]
         for command in effective {
@@ -106,10 +106,10 @@ package struct CallChecks: Sendable {
         return (calls.count(where: \.isAcknowledged), refused)
     }
 
-    /// A command takes effect once, and before each command that names it as its predecessor.
+    /// Checks that a command takes effect once, and before each command that names it as its predecessor.
     private func sequences(_ effective: [SessionCommand]) -> [String] {
         var problems: [String] = []
-        // For each command that must not come any more: the sequence that has taken effect.
+        // Maps each command that must no longer take effect to the sequence number of the applied command that rules it out.
         var closed: [CommandID: UInt64] = [:]
         for command in effective {
             if let earlier = closed[command.id] {
@@ -121,7 +121,7 @@ package struct CallChecks: Sendable {
         return problems
     }
 
-    /// Writes of one process take effect in the order in which they were handed over, even if they belong to different sessions.
+    /// Checks that the writes of one process take effect in submission order, even if they belong to different sessions.
     private func order(_ effective: [SessionCommand]) -> [String] {
         var handedOver: [String: ClientCall] = [:]
         var repeated: Set<String> = []
@@ -164,7 +164,7 @@ package struct CallChecks: Sendable {
             if value < due, !call.mayBeStale { problems.append("\(read); \(due) increments are older than the bound") }
             if value > begun { problems.append("\(read); only \(begun) increments had been asked for") }
             let process = [UInt64(call.node.rawValue), call.boot]
-            // Reads that overlap may be answered by two nodes, where this one has just got or lost its replica.
+            // Overlapping reads are not compared: two nodes may answer them if this node has just gained or lost its replica.
             if let before = earlier[process]?.last(where: { $0.answeredAt <= call.invokedAt })?.value, value < before {
                 problems.append("\(read), which goes back from \(before)")
             }

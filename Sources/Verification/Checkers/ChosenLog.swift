@@ -14,7 +14,7 @@ package struct ChosenLog: Sendable {
 
     package var lastSlot: Slot { Slot(UInt64(entries.count)) }
 
-    /// A restored group goes on behind `cut` and the backup's own entries, without the sessions of the former one.
+    /// Continues the log of a restored group after `cut` and the backup's own entries. The former group's sessions are dropped.
     package mutating func restore(at cut: Slot, adding added: [Entry]) {
         entries = Array(entries.prefix(Int(cut.rawValue))) + added
         origin = cut.advanced(by: added.count)
@@ -34,7 +34,7 @@ package struct ChosenLog: Sendable {
         return "agreement: \(node) applies \(row.entry) at slot \(row.slot), where another replica applied \(known)"
     }
 
-    /// Why this can't be a log: it has a gap, or a stamp that goes back.
+    /// Why the entries are not a valid log: there is a gap, or a stamp decreases. Nil if they are valid.
     package var problem: String? {
         var stamp = Stamp.zero
         for (index, entry) in entries.enumerated() {
@@ -57,7 +57,7 @@ package struct ChosenLog: Sendable {
         return replay.effective
     }
 
-    /// The slots in which the mutations with this client-side name took effect, as far as they are known.
+    /// The known slots in which the mutations with this `effectName` took effect.
     package mutating func effects(named name: String) -> [Slot] {
         try? replayKnown()
         return replay.effects[name] ?? []

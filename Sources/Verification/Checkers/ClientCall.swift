@@ -10,7 +10,7 @@ package import DecreeShardState
 package struct ClientCall: Sendable {
     package let number: Int
     package let node: NodeID
-    /// The number of the process, among all that the node has run, that received the request.
+    /// Which of the node's boots received the request.
     package let boot: UInt64
     package let key: String
     package let input: KeyCommand
@@ -20,12 +20,13 @@ package struct ClientCall: Sendable {
     package var answeredAt: Instant?
     /// A read that may have relied on a lease while clocks were outside the bound that leases need.
     package var mayBeStale = false
-    /// Part of a command for keys of several shards. Its value was read at some moment before the answer, because the answer waits for all
+    /// Whether the call is part of a cross-shard command. Its value may have been read at any time before the answer, which waits for all
     /// parts.
     package var isPart = false
-    /// A local read at a witness, or at a node that is not a member of the group. The leader answers it, and the way back may take longer than the bound.
+    /// Whether this is a local read at a witness or a non-member. The leader answers it, and the reply may take longer to arrive than the
+    /// staleness bound.
     package var isForwarded = false
-    /// How long the written value lives, at least.
+    /// The minimum time to live of the written value.
     package var lifetime: TimeSpan?
 
     package init(number: Int, node: NodeID, boot: UInt64, key: String, input: KeyCommand, isLocal: Bool, invokedAt: Instant) {
@@ -42,7 +43,7 @@ package struct ClientCall: Sendable {
 
     package var isAcknowledged: Bool { if case .outcome? = reply { true } else { false } }
 
-    /// Nil if there is no outcome, or one that the command can't have.
+    /// The reply as a result of the key model. Nil if there is no outcome, or one that the command can't have.
     package var result: KeyResult? {
         guard case .outcome(let outcome)? = reply else { return nil }
         return input.result(outcome)
@@ -77,7 +78,7 @@ extension KeyCommand {
         }
     }
 
-    /// Nil if the command can't have this outcome.
+    /// Converts an outcome to a result of the key model. Nil if the command can't have this outcome.
     package func result(_ outcome: Outcome) -> KeyResult? {
         switch (self, outcome) {
         case (.get, .value(let bytes)): .value(bytes.map { String(decoding: $0, as: UTF8.self) })

@@ -1,9 +1,9 @@
 import DecreeCommands
 import DecreeShardState
 
-/// What has to hold in a shard while keys are copied to it. Clients see a violation only if a TTL is renewed at just the wrong moment.
+/// Invariants of a shard while keys are copied to it. Clients would see a violation only if a TTL is renewed at just the wrong moment.
 enum CopyCheck {
-    /// `transfers` are those before the command.
+    /// Returns the violation that the command caused, if any. `transfers` is the state before the command.
     static func problem(_ mutation: Mutation, _ outcome: Outcome, under transfers: KeyTransfers) -> String? {
         guard let incoming = transfers.incoming, incoming.stage == .copying else { return nil }
         switch mutation {

@@ -15,11 +15,11 @@ struct LogReplay: Sendable {
     private(set) var effective: [SessionCommand] = []
     /// For each mutation's name, the slots in which it took effect.
     private(set) var effects: [String: [Slot]] = [:]
-    /// The first thing that has gone wrong in a copy of moving keys.
+    /// The first violation that `CopyCheck` found.
     private(set) var copyProblem: String?
     private(set) var movedKeys: [MovedKeys] = []
 
-    /// Sessions end at this slot.
+    /// The slot at which the group was restored. All sessions end there.
     private let origin: Slot
 
     init(origin: Slot = .none) { self.origin = origin }
@@ -59,7 +59,7 @@ struct LogReplay: Sendable {
         let wasKept = table.sessions.session(command.session)?.kept[command.sequence] != nil
         let outcome = try table.apply(command, slot: slot.rawValue, stamp: entry.stamp.rawValue)
         let isKept = table.sessions.session(command.session)?.kept[command.sequence] != nil
-        // Nothing has happened if a watched key had changed, or if another shard has the key.
+        // The command had no effect if a watched key had changed, or if another shard has the key.
         return (command, outcome, isKept && !wasKept && outcome != .transaction(nil) && outcome != .failed(.keysElsewhere))
     }
 }

@@ -3,7 +3,8 @@ package import DecreePaxos
 import DecreeRows
 package import DecreeShardState
 
-/// The keys of a split or a merge, as one of its two shards has them when they change hands. Both have to have the same, whether a client looks or not.
+/// The keys of a split or a merge, as one of its two shards has them when their ownership changes. Both shards must have the same contents,
+/// even for keys that no client reads.
 package struct MovedKeys: Sendable {
     private struct Content: Equatable, Sendable {
         let value: Bytes
@@ -15,7 +16,7 @@ package struct MovedKeys: Sendable {
     private let time: UInt64
     private var contents: [Key: Content] = [:]
 
-    /// Nil unless the command that `table` has just applied has handed keys over, or has begun to serve them.
+    /// Nil unless `mutation`, which `table` has just applied, handed keys over or began to serve them.
     package init?(after mutation: Mutation, in table: ReferenceTable, before: KeyTransfers) {
         guard case .transfer(let command) = mutation, let transfer: KeyTransfer = table.machine.transfers[command.link],
             transfer.stage != before[command.link]?.stage
@@ -26,7 +27,7 @@ package struct MovedKeys: Sendable {
         }
         time = table.rows.time
         for row in table.rows.rows where transfer.keys.contains(row.key) {
-            // A collection has another number in each shard.
+            // A collection's ID differs between shards, so it is left out of the comparison.
             let collection: Collection? = row.kind.flatMap { Collection(kind: $0, bytes: row.value) }
             contents[row.key] = Content(
                 value: collection.map { Array("\($0.kind) \($0.count) \($0.details)".utf8) } ?? row.value,
@@ -40,7 +41,7 @@ package struct MovedKeys: Sendable {
             && (links == [.split(to: receiver.rawValue), .first] || links == [.mergeInto(receiver.rawValue), .mergeFrom(source.rawValue)])
     }
 
-    /// Keys that have expired meanwhile need not be copied.
+    /// Describes the first key that differs from `source`, if any. Keys that expired in the meantime need not be copied.
     package func problem(asCopyOf source: MovedKeys) -> String? {
         let keys: [Key] = Set(contents.keys).union(source.contents.keys).sorted { $0.precedes($1) }
         let wrong: Key? = keys.first { key in

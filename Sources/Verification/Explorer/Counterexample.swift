@@ -21,7 +21,7 @@ package struct Counterexample {
 }
 
 extension Exploration {
-    /// The events up to the step that is being carried out. They explain an invariant that traps in it.
+    /// The trace up to the step in flight. It is printed if an invariant traps in that step.
     package var storySoFar: [String] {
         story(endingWith: inFlight.map { Step(node: $0.node, event: $0.event, state: nil) })
     }

@@ -6,7 +6,7 @@ struct DurableLedger: Hashable {
     private(set) var chosenUpTo = Slot.none
     /// The entry of each slot, at index slot - 1.
     private var places: [Entry?] = []
-    /// Those that were chosen after the first.
+    /// The configurations chosen after the initial one.
     private var configurations: [ChosenConfiguration] = []
 
     var last: Slot { Slot(UInt64(places.count)) }
@@ -57,7 +57,7 @@ struct DurableLedger: Hashable {
         return found
     }
 
-    /// - Parameter appliedUpTo: the slot that the table beside the ledger has reached.
+    /// The state that a replica recovers from this ledger at its start. `appliedUpTo` is the applied index of its table.
     func state(of identity: ReplicaIdentity, in scenario: Scenario, appliedUpTo: Slot) -> LedgerState {
         LedgerState(
             identity: identity, promise: promise, recordedChosenUpTo: chosenUpTo, appliedUpTo: appliedUpTo,

@@ -18,7 +18,7 @@ enum Event: Hashable, Sendable {
     /// The table has answered the read.
     case tableAnswers
     case handover
-    /// The stream to the replica's leader closes, although that leader may live.
+    /// The stream to the replica's leader closes, although that leader may still be running.
     case streamCloses
     /// An operator asks the leader to change the membership to `Scenario.nextMembers`.
     case membersWanted

@@ -1,6 +1,6 @@
 import DecreePaxos
 
-/// What the exploration remembers of a replica after each turn, and the properties that can be judged from one replica alone.
+/// Records each turn in the replica's history variables, and checks the properties that involve only one replica.
 extension Exploration {
     func remember(_ turn: Turn, _ event: Event) throws -> ReplicaState {
         var state = turn.state
@@ -20,7 +20,7 @@ extension Exploration {
             if let envelope = packet.envelope {
                 try judge(envelope, &state)
                 if scenario.losesRefusals, envelope.message.isRefusal { continue }
-                // All replicas know of this start already.
+                // All replicas already know of this restart.
                 if scenario.restartsAreKnown, case .introduction = envelope.message { continue }
             }
             state.sent.insert(number, at: place)
@@ -46,7 +46,7 @@ extension Exploration {
         if scenario.restartsAreKnown { state.sent = [] }
     }
 
-    /// Drops messages to an earlier process of a replica once all know its new one. They change nothing, since the replica would only
+    /// Drops messages to a replica's earlier boot once all replicas know its new boot. They would change nothing: the replica would only
     /// introduce itself again.
     private func forgetLost(_ state: inout ReplicaState, _ envelope: Envelope) {
         guard scenario.restartsAreKnown, case .introduction = envelope.message else { return }
@@ -68,7 +68,7 @@ extension Exploration {
             guard message.ballot <= promise else {
                 throw Violation(property: "\(message.ballot) is promised, and only \(promise) is durable")
             }
-            // A candidate that leads already may be told again what it has proposed itself.
+            // If the candidate already leads, the promise may report the candidate's own proposals back to it.
             for row in message.entries where row.entry.ballot < message.ballot {
                 let bit = try vocabulary.bit(of: row)
                 guard state.votes & bit == 0 else { continue }

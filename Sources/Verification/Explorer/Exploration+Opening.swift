@@ -1,7 +1,7 @@
 import DecreeInvariants
 import DecreePaxos
 
-/// Carries out a scenario's opening, which leads to the first state.
+/// Runs a scenario's opening, which produces the initial state.
 extension Exploration {
     func firstState() throws -> WorldState {
         var numbers: [Int] = []
@@ -90,7 +90,7 @@ extension Exploration {
 }
 
 extension Scenario {
-    /// What a replica does next without a message. Nil where nothing is left to do.
+    /// The replica's next pending disk event: a sync or a ledger read. Nil if there is none.
     fileprivate func chores(of state: ReplicaState) -> Event? {
         if !state.pending.isEmpty { return .sync(state.pending.count) }
         return state.ledgerReads.isEmpty ? nil : .ledgerRead

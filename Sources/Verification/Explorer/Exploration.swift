@@ -1,6 +1,6 @@
 import DecreePaxos
 
-/// Explores everything that a scenario allows, breadth first. So the first violation found is at the end of a shortest way to one.
+/// Explores everything that a scenario allows. The search is breadth first, so the first violation found has a shortest trace.
 package final class Exploration {
     package let scenario: Scenario
     let tables: [ReplicaTable]
@@ -8,13 +8,13 @@ package final class Exploration {
     private(set) var reached = StateSet()
     package private(set) var transitions = 0
     package private(set) var depth = 0
-    /// The state whose successors are being made.
+    /// The index of the state that is being expanded.
     private(set) var current = 0
-    /// The step that is being carried out. It explains an invariant that traps.
+    /// The step that is being executed. It is reported if an invariant traps.
     private(set) var inFlight: (node: Int, event: Event)?
-    /// The place of each introduction in the receiver's inbox, by sender, receiver and the boots of both.
+    /// The position of each introduction in the receiver's inbox, by sender, receiver and the boots of both.
     private var introductions: [[Int]: Int32] = [:]
-    /// What happened before the first state.
+    /// The steps that led to the initial state.
     var opening: [Step] = []
     var isOpeningOver: Bool = false
     /// The scenario's goals that no step after the opening has reached yet.
@@ -36,7 +36,7 @@ package final class Exploration {
         tables = (0..<Scenario.nodeCount).map { _ in ReplicaTable(times: scenario.times.count) }
     }
 
-    /// - Parameter progress: called after every 65,536 explored states.
+    /// Runs the exploration. `progress` is called after every 65,536 explored states.
     package func run(statesMax: Int, progress: (Exploration) -> Void) -> Outcome {
         do {
             _ = reached.insert(try firstState(), reachedFrom: 0)
@@ -61,17 +61,17 @@ package final class Exploration {
         }
     }
 
-    /// A property does not hold after this step from the state `current`. Where the step is nil, it does not hold in that state itself.
+    /// A violation that shows after `step` from the state `current`. If `step` is nil, that state itself violates the property.
     struct Found: Error {
         let step: Step?
         let violation: Violation
     }
 
     struct Step {
-        /// Nil where time passes.
+        /// Nil if the step only advances time.
         let node: Int?
         let event: Event
-        /// The state after the step. Nil where a property did not hold on the way. In `opening`, the state before the step.
+        /// The state after the step, or nil if the step violated a property. In `opening`, it is the state before the step.
         let state: WorldState?
     }
 
@@ -101,7 +101,7 @@ package final class Exploration {
             first: tables[0].summaries[world[0]], second: tables[1].summaries[world[1]], third: tables[2].summaries[world[2]])
     }
 
-    /// Leaves out steps that change nothing.
+    /// Calls `body` for each step that is possible in `world`, except those that change nothing.
     func forEachSuccessor(of world: WorldState, _ body: (Step) throws -> Void) throws {
         let time = world.time
         for node in 0..<Scenario.nodeCount {
@@ -155,7 +155,7 @@ package final class Exploration {
     }
 }
 
-// MARK: One replica's steps, each carried out once
+// MARK: Steps of one replica, memoized
 
 extension Exploration {
     func receive(_ place: Int32, _ number: Int, _ node: Int, _ time: Int) throws -> Int {

@@ -1,6 +1,7 @@
 import DecreePaxos
 
-/// Something that a scenario is about. Without goals, a change of the core could leave a scenario with nothing to check, and it would pass.
+/// A situation that a scenario must reach. Without goals, a change to the core could leave a scenario with nothing to check, and it would
+/// still pass.
 enum Goal: String, Sendable {
     case earlyChoice = "an early choice"
     case waitingRead = "a read that waits for an open slot"

@@ -1,10 +1,10 @@
-/// Shards as of the ends of their logs, and those that write into them.
+/// A state of a protocol between shards: each shard after its whole log, and the parties that send it commands.
 protocol LogState: Hashable {
     associatedtype Event: CustomStringConvertible
 
     var events: [Event] { get }
     mutating func carryOut(_ event: Event) throws
-    /// Throws a `Violation`.
+    /// Throws a `Violation` if a property does not hold in this state.
     func check() throws
 }
 
@@ -35,7 +35,7 @@ package struct LogExploration {
         }
     }
 
-    /// The same for a shard that has keys of its own, and may be flushed meanwhile.
+    /// Like `split`, but the receiving shard has keys of its own, and may be flushed meanwhile.
     package static func merge(attempts: Int, writes: Int) -> LogExploration {
         LogExploration(
             name: "merge",
@@ -63,12 +63,12 @@ package struct LogExploration {
 
     package func run(statesMax: Int) throws -> Result { try search(statesMax) }
 
-    /// Searches breadth first, so the way to a violation is a shortest one.
+    /// Searches breadth first, so a violation is found with a shortest trace.
     private static func search<State: LogState>(from first: State, statesMax: Int) throws -> Result {
         var states: [State] = [first]
         var seen: Set<State> = [first]
         var transitions: Int = 0
-        // For each state after the first, how the search has reached it.
+        // The parent and the event that first led to each state, except the initial one.
         var origins: [(parent: Int, event: State.Event)] = []
         func events(to state: Int) -> [State.Event] { state == 0 ? [] : events(to: origins[state - 1].parent) + [origins[state - 1].event] }
         func result(_ outcome: Exploration.Outcome) -> Result {

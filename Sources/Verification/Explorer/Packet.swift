@@ -1,6 +1,6 @@
 import DecreePaxos
 
-/// What is on its way from one node to another.
+/// A message in flight between two nodes.
 enum Packet: Hashable {
     case group(Envelope)
     case node(NodeMessage, from: NodeID, to: NodeID)
@@ -9,7 +9,7 @@ enum Packet: Hashable {
 
     var isGroupHeartbeat: Bool { if case .heartbeat? = envelope?.message { true } else { false } }
 
-    /// The receiver's place in the scenario.
+    /// The receiver's index in the scenario.
     var receiver: Int {
         switch self {
         case .group(let envelope): Int(envelope.to.node.rawValue) - 1

@@ -1,13 +1,13 @@
 import DecreePaxos
 
-/// What has to hold of the whole group in every state. The chosen values are counted here, from the votes that were ever durable, and
-/// compared with what the replicas believe.
+/// The invariants of the whole group. The chosen values are computed here from all votes that were ever durable, and are compared with what
+/// the replicas consider chosen.
 struct Properties {
     let first: ReplicaTable.Summary
     let second: ReplicaTable.Summary
     let third: ReplicaTable.Summary
 
-    /// The votes that count for a value's choice: those of a majority of the members that govern its slot.
+    /// The votes that make a value chosen: those cast by a majority of the configuration that governs its slot.
     func chosenVotes(_ vocabulary: Vocabulary) -> UInt64 {
         let first = majority(of: vocabulary.firstVoters)
         guard let next = next(first, vocabulary) else { return first }
@@ -15,12 +15,12 @@ struct Properties {
         return first & ~later | majority(of: next.voters) & later
     }
 
-    /// The members that follow the first ones, if they are chosen.
+    /// The configuration after the initial one, if it is chosen.
     private func next(_ chosenVotes: UInt64, _ vocabulary: Vocabulary) -> Vocabulary.Members? {
         vocabulary.members.first { $0.votes & chosenVotes != 0 }
     }
 
-    /// Who votes on a slot, as far as that is chosen.
+    /// The voters for a slot, according to the configurations chosen so far.
     private func voters(_ slot: Slot, _ vocabulary: Vocabulary) -> [Int] {
         guard let next = next(majority(of: vocabulary.firstVoters), vocabulary), slot >= next.governsFrom else {
             return vocabulary.firstVoters
@@ -69,7 +69,7 @@ struct Properties {
     }
 
     /// Checks that proposals are safe (Paxos Made Simple, §2.2, P2c). A proposal is safe if no other value is chosen, or can become chosen,
-    /// at a lower ballot. So each quorum must hold a replica that has promised more and has not voted for that value.
+    /// at a lower ballot. So each quorum must include a replica that has promised a higher ballot and has not voted for that value.
     func check(proposals: UInt64, of node: Int, _ vocabulary: Vocabulary) throws(Violation) {
         for number in Bits(proposals) {
             let proposal = vocabulary.votes[number]

@@ -1,21 +1,21 @@
 import DecreePaxos
 
-/// One replica: its core, its disk, what is pending, and what must be remembered of it to judge the whole group.
+/// One replica: its core, its disk, its pending work, and the history that the group's properties need.
 struct ReplicaState: Hashable {
     var group: Group
     /// Nil where no group becomes quiescent.
     var leases: NodeLeases?
     var ledger = DurableLedger()
-    /// The writes that are given out and not synced, in order. Their numbers count from the last synced one on.
+    /// The writes that the core has issued and that are not synced yet, in order. They are numbered from the last synced write.
     var pending: [LedgerWrite] = []
-    /// The last slot that was given out to be applied.
+    /// The last slot that the core has released to the table.
     var handed = Slot.none
     var ledgerReads: [LogRequest] = []
     var read: Read?
 
-    // What has happened so far. The sets hold numbers from `Vocabulary`.
+    // History variables. The sets hold numbers from `Vocabulary`.
 
-    /// The messages of all this replica's processes that may still arrive. Each may do so in any order, repeatedly, or never.
+    /// The messages from all boots of this replica that may still arrive. Each may arrive in any order, repeatedly, or never.
     var sent: [Int32] = []
     /// The highest ballot under which an earlier process was a candidate.
     var stood = Ballot.zero
@@ -28,7 +28,7 @@ struct ReplicaState: Hashable {
     /// The newest ballot that this process has received from a leader, and the first slot proposed under it.
     var heard: Heard?
 
-    // How much of what the scenario allows has happened.
+    // Event counts, which the scenario limits.
 
     var timeOuts: UInt8 = 0
     var commands: UInt8 = 0
@@ -46,11 +46,11 @@ struct ReplicaState: Hashable {
     struct Read: Hashable {
         let ballot: Ballot
         let arrivedAt: Instant
-        /// The core's horizon when the read arrived. The table must have been given as much before it is read.
+        /// The core's horizon when the read arrived. The table must have received all slots up to it before it is read.
         let needs: Slot
-        /// What some replica had applied when the read arrived, and so may have answered for.
+        /// The highest slot that any replica had applied when the read arrived. A client may have seen it, so the read must see it too.
         let required: Slot
-        /// What the table held when it was read. Nil until then.
+        /// The table's applied index when it was read. Nil until then.
         var seen: Slot?
         /// The table has answered without a valid lease, so a quorum is being asked.
         var isConfirming = false

@@ -1,7 +1,7 @@
 import DecreePaxos
 
-/// Every state that one replica was seen in, with its successors. So a state of the whole group is three numbers, and each step of a
-/// replica is carried out once for all the group states in which it may happen.
+/// All known states of one replica, with their successors. A state of the whole group is then just three numbers, and each step of a
+/// replica is computed once for all group states in which it can happen.
 final class ReplicaTable {
     /// What the group's properties need to know of a replica's state.
     struct Summary {
@@ -16,7 +16,8 @@ final class ReplicaTable {
         let readsUntil: Instant
         let mayRead: Bool
 
-        /// The chosen values only grow, and so does what each replica has claimed. Where none of this has changed, the earlier judgement still holds.
+        /// Whether the properties must be checked again. The chosen values and each replica's claims only grow, so the earlier result still
+        /// holds if none of these fields has changed.
         func differsInWhatIsJudged(from other: Summary) -> Bool {
             votes != other.votes || claimed != other.claimed || proposed != other.proposed || chosenUpTo != other.chosenUpTo
         }
@@ -29,11 +30,11 @@ final class ReplicaTable {
 
     private(set) var states = Interner<ReplicaState>()
     private(set) var summaries: [Summary] = []
-    /// By state and receiver: the places of the sent messages in the receiver's inbox.
+    /// By state and receiver: the positions of the sent messages in the receiver's inbox.
     private(set) var outgoing: [[Int32]] = []
-    /// By state and time: the successors by events that need no message. Nil until they have been asked for.
+    /// By state and time: the successors through events that need no message. Nil until they are computed.
     private var own: [[Successor]?] = []
-    /// By state and time, then by place in the inbox: the state after the replica has received that message.
+    /// By state and time, then by position in the inbox: the state after the replica has received that message.
     private var received: [[Int32]] = []
     private var reads: [UInt64: Int32] = [:]
     private let times: Int

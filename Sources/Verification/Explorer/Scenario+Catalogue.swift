@@ -13,12 +13,13 @@ extension Scenario {
 
     static let quick = [Disk.immediate, .immediate, .immediate]
     static let nobody = [0, 0, 0]
-    /// n1 and n2 have a ballot each. That of n1 is the lower one.
+    /// n1 and n2 are both candidates. n1 has the lower ballot.
     private static let bothStand = [Opening.prepare([0, 1]), .losePreVotes, .budgetsRefill]
-    /// n1 leads. Its own entry is chosen and applied everywhere, and no message is on its way.
+    /// n1 leads. Its own entry is chosen and applied everywhere, and no message is in flight.
     static let leading = [Opening.prepare([0]), .settle([0, 1, 2]), .loseAll, .budgetsRefill]
 
-    /// n1 leads with n3's promise, and has its lease if there are leases. n2 has a ballot too, and its `prepare` may reach anybody at any time.
+    /// n1 leads with n3's promise, and has its lease if there are leases. n2 has a ballot too, and its `prepare` may reach anybody at any
+    /// time.
     static let contested = [Opening.prepare([0, 1]), .losePreVotes, .settle([0, 2]), .loseProposals, .budgetsRefill]
 
     // MARK: Ballots, values, disks
@@ -93,7 +94,7 @@ extension Scenario {
         settings: .leased, timeOutsMax: [0, 1, 0], commandsMax: nobody, readsMax: [1, 0, 0],
         restartsMax: [0, 0, 1], restartsInAllMax: 1, disks: quick, times: 2...3, losesRefusals: true, opening: contested)
 
-    /// n1 leads with n3. Its first lease is over, and it has a short one.
+    /// n1 leads with n3. Its first lease has expired, and it now has a short one.
     private static let shortLease: [Opening] = exchange + [.pass(4), .happens(.heartbeat, at: 0), .settle([0, 2]), .budgetsRefill]
 
     static let changingLeases = Scenario(
@@ -125,8 +126,8 @@ extension Scenario {
 
     // MARK: Leases between nodes
 
-    /// n1 leads, and is quiescent together with n3. Only n2's `prepare` is on its way. It takes three heartbeats: n3 learns what is
-    /// chosen, says that it has applied it, and takes the offer.
+    /// n1 leads, and is quiescent together with n3. Only n2's `prepare` is in flight. This takes three heartbeats: n3 learns what is
+    /// chosen, reports that it has applied it, and accepts the quiescence offer.
     static let quiescent: [Opening] = Array(
         [[.prepare([0, 1]), .losePreVotes], exchange, heartbeat, heartbeat, heartbeat, [.budgetsRefill]].joined())
     static let heartbeat = [Opening.happens(.heartbeat, at: 0)] + exchange
@@ -163,7 +164,7 @@ extension Scenario {
         settings: .timeless.with(alpha: 2), timeOutsMax: [0, 1, 0], commandsMax: [2, 0, 0], disks: quick, nextMembers: [0],
         losesRefusals: true, opening: leading + [.happens(.membersWanted, at: 0), .settle([0, 2])])
 
-    /// The new voters are a quorum that has nobody in common with the old one.
+    /// The new voters can form a quorum that is disjoint from the old quorum.
     static let newMembers = Scenario(
         name: "new-members",
         summary: "n1, the only voter, has given n2 and n3 votes, and proposes a command; n3 stands; n2 does not know that it votes",
@@ -171,7 +172,7 @@ extension Scenario {
         losesRefusals: true,
         opening: [
             .happens(.timeOut, at: 0), .settle([0, 1, 2]), .loseAll, .happens(.membersWanted, at: 0),
-            // At the first `prepare`, n3 finds out that it votes. It answers the second.
+            // n3 learns from the first `prepare` that it is a voter, and answers the second.
             .settle([0, 2]), .settle([0, 2]), .loseAll, .happens(.command, at: 0),
         ])
 
@@ -183,7 +184,7 @@ extension Scenario {
 
     // MARK: A scenario that must fail
 
-    /// Grants that end before the lease that rests on them. It is not among `all`, because the exploration has to find the violation.
+    /// Grants expire before the lease that depends on them. The scenario is not in `all`, because the exploration must find a violation.
     package static var shortGrants: Scenario {
         var settings = Settings.leased
         settings.lease = settings.lease + settings.lease

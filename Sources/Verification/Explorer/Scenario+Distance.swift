@@ -11,9 +11,9 @@ extension Scenario {
     private static let onlyThird: [[Int]] = [[2], [], []]
     private static let bothFollowers: [[Int]] = [[1, 2], [], []]
     private static let heartbeatToAll: [Opening] = [.happens(.heartbeat, at: 0), .settle([0, 1, 2]), .loseAll, .budgetsRefill]
-    /// As `leading`, and the followers know what is chosen.
+    /// Like `leading`, and the followers also know what is chosen.
     private static let steady: [Opening] = leading + heartbeatToAll
-    /// n1 leads with n3. Only n2's `prepare` is on its way.
+    /// n1 leads with n3. Only n2's `prepare` is in flight.
     private static let rivalled: [Opening] = [.prepare([0, 1]), .losePreVotes] + exchange + [.budgetsRefill]
 
     /// n1 is quiescent together with n3. n2 has accepted the log, and has received no heartbeat.
@@ -126,7 +126,7 @@ extension Scenario {
 
     // MARK: A scenario that must fail
 
-    /// Without streams, nobody gets a read lease. It is not among `all`, because the exploration has to notice the missed goals.
+    /// Without streams, no replica gets a read lease. The scenario is not in `all`, because the exploration must report the missed goals.
     package static var noHolders: Scenario {
         var scenario: Scenario = holders
         scenario.streams = [[], [], []]

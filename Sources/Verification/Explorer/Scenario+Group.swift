@@ -13,7 +13,7 @@ extension Scenario {
     var hasReadLeases: Bool { settings.reads == .everywhere }
     var hasMarks: Bool { hasReadLeases || !origins.isEmpty }
 
-    /// `time` counts from the scenario's first moment.
+    /// Converts `time`, in units since the scenario's start, to an instant.
     func instant(at time: Int) -> Instant { Instant(nanoseconds: Int64(times.lowerBound + time) * Self.unit) }
 
     func streamsChanged(at node: Int) -> Input { .streamsChanged(with: streams[node].map { members[$0] }) }
@@ -39,7 +39,7 @@ extension Scenario {
         settings.quiescentAfter < .zero ? NodeLeases(process: replica.boot.rawValue, settings: settings) : nil
     }
 
-    /// The replicas of a group that has just been bootstrapped. Each knows the others' lives.
+    /// The replicas of a group that has just been bootstrapped. Each knows the others' identities.
     func firstStates() -> [ReplicaState] {
         members.indices.map { node in
             let replica = identity(1, of: node)

@@ -1,7 +1,7 @@
 import DecreePaxos
 
 extension Scenario {
-    /// How much may happen at each replica after the opening, as text.
+    /// Describes the limits on each replica's events after the opening.
     package var allowance: String {
         var parts = [counts("times out", timeOutsMax), counts("takes commands", commandsMax)]
         parts += [counts("sends heartbeats", heartbeatsMax), counts("is read", readsMax), counts("gives leadership away", handoversMax)]

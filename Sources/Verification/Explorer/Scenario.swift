@@ -10,13 +10,13 @@ package struct Scenario: Sendable {
     /// What the scenario allows, in plain words.
     package let summary: String
     var settings = Settings.timeless
-    /// How often each replica's election timeout may end, so that it becomes a candidate. 0 for one that never does.
+    /// How often each replica's election timeout may expire, which makes it a candidate.
     var timeOutsMax = [1, 1, 0]
     /// How many commands each replica takes while it leads.
     var commandsMax = [1, 1, 0]
     /// The replicas whose clients wait for each command. They get marks.
     var origins: [Int] = []
-    /// With which others each replica has streams. It grants read leases to those only.
+    /// For each replica, the peers that it has streams to. It grants read leases only to those.
     var streams: [[Int]] = [[], [], []]
     /// How often each replica sends heartbeats while it leads.
     var heartbeatsMax = [0, 0, 0]
@@ -26,8 +26,8 @@ package struct Scenario: Sendable {
     var restartsMax = [0, 0, 0]
     /// How many restarts all replicas together may have.
     var restartsInAllMax = 0
-    /// Whether a restarted replica introduces itself to the others at once. Otherwise they learn of the restart from later messages, and
-    /// messages of its earlier process may count until then.
+    /// Whether a restarted replica introduces itself to the others immediately. Otherwise they learn of the restart from later messages,
+    /// and may accept messages from its earlier boot until then.
     var restartsAreKnown = false
     /// The disk of each replica.
     var disks = [Disk.slow, .slow, .slow]
@@ -36,8 +36,8 @@ package struct Scenario: Sendable {
     var witnesses: [Int] = []
     /// The members to which each leader is asked to change, once.
     var nextMembers: [Int]?
-    /// The moments at which events may happen, on every replica's clock. With a single moment, time stands still, and an event that waits
-    /// for time to pass may happen whenever.
+    /// The times at which events may happen, on every replica's clock. With a single value, time stands still, and an event that waits for
+    /// time to pass may happen at any point.
     var times = 1...1
     /// Replicas that no message reaches after the opening.
     var deaf: [Int] = []
@@ -45,25 +45,26 @@ package struct Scenario: Sendable {
     var losesRefusals = false
     /// Whether the group's heartbeats are lost if they are sent after the opening. Their replies multiply the states.
     var losesHeartbeats: Bool = false
-    /// The back-off of all nodes after the opening.
+    /// The backoff factor of all nodes after the opening.
     var nodeBackoff: Int64 = 1
-    /// The exploration is not complete unless it comes across each of these.
+    /// The exploration counts as complete only if it reaches each of these goals.
     var goals: [Goal] = []
 
-    /// What has happened before. This is one sequence of events, not all that are possible.
+    /// The events that lead to the initial state. They run in this one order, and are not explored.
     var opening: [Opening] = []
 
     enum Disk: Sendable {
-        /// Each write is synced at once, within the event that made it.
+        /// Each write is synced within the event that made it.
         case immediate
         /// Writes wait for a sync, which covers all of them. A crash keeps all or none.
         case slow
-        /// A sync covers any number of the waiting writes, from the first one on. A crash keeps any number in the same way.
+        /// A sync covers any prefix of the pending writes, and a crash keeps any prefix.
         case slowInParts
     }
 
     enum Opening: Sendable {
-        /// The election timeouts of these replicas end at once. The last of the other replicas votes for each of them, so each has a ballot.
+        /// The election timeouts of these replicas expire together. The last of the other replicas grants each its pre-vote, so each has a
+        /// ballot.
         case prepare([Int])
         case happens(Event, at: Int)
         /// These replicas write, send, receive and apply until nothing is left to do.
@@ -76,15 +77,15 @@ package struct Scenario: Sendable {
         case loseHeartbeats
         /// Of the messages sent so far, only those that ask for promises or keep the lease may still arrive.
         case loseProposals
-        /// What has happened so far does not count against the limits.
+        /// Resets the event counts, so that earlier events do not count against the scenario's limits.
         case budgetsRefill
-        /// So many units of time pass.
+        /// This many units of time pass.
         case pass(Int)
     }
 }
 
 extension Settings {
-    /// Settings without time. Every election timeout has always ended, and no lease is asked for.
+    /// Settings without time: every election timeout has always expired, and there are no leases.
     static var timeless: Settings {
         var settings = bounded
         settings.reads = .quorum
@@ -108,7 +109,7 @@ extension Settings {
         return settings
     }
 
-    /// Settings under which a group is idle at once. The lease lasts two units of time, so that the next unit can renew it.
+    /// Settings under which a group is idle immediately. The lease lasts two units of time, so that it can be renewed in the next unit.
     static var quiescent: Settings {
         var settings = bounded
         settings.lease = TimeSpan(nanoseconds: 2 * Scenario.unit - 1)

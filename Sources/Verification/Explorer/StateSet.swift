@@ -4,7 +4,7 @@
 struct StateSet {
     private(set) var states: [WorldState] = []
     private var parents: [UInt32] = []
-    /// A hash table of the states. Most states are reached many times, and one look recognises them.
+    /// A hash table of the states. Most states are reached many times, and one lookup recognises them.
     private var table: [WorldState]
 
     init() { table = Array(repeating: .none, count: 1 << 16) }
@@ -13,7 +13,7 @@ struct StateSet {
 
     subscript(index: Int) -> WorldState { states[index] }
 
-    /// Returns false where the state is known.
+    /// Adds the state. Returns false if it is already known.
     mutating func insert(_ state: WorldState, reachedFrom parent: Int) -> Bool {
         let mask = table.count - 1
         var place = state.scattered & mask
@@ -28,7 +28,7 @@ struct StateSet {
         return true
     }
 
-    /// The states on the way from the first one to this one.
+    /// The indices of the states on the path from the initial state to this one.
     func path(to index: Int) -> [Int] {
         var path = [index]
         while let last = path.last, last > 0 { path.append(Int(parents[last])) }
@@ -50,7 +50,7 @@ struct StateSet {
 /// A state of the whole group: the numbers of the three replicas' states, and the time.
 struct WorldState: Equatable {
     static let numberMax = 1 << 20
-    /// Stands for no state, since its time never comes.
+    /// The marker for an empty entry. No real state has this value, because its time is never reached.
     static let none = WorldState(message: .max)
 
     private var message: UInt64

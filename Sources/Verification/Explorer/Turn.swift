@@ -1,13 +1,13 @@
 import DecreePaxos
 
-/// One event at one replica: the core's step, and what its surroundings do with the output.
+/// One event at one replica: the core's step, and the handling of its output.
 struct Turn {
     private(set) var state: ReplicaState
     /// Sent in this turn.
     private(set) var packets: [Packet] = []
     /// Made durable in this turn.
     private(set) var synced: [LedgerWrite] = []
-    /// Applied in this turn, and so taken for chosen.
+    /// Applied in this turn, and so considered chosen.
     private(set) var applied: [SlottedEntry] = []
     private(set) var received: Packet?
     private(set) var served: ReplicaState.Read?
@@ -62,7 +62,7 @@ struct Turn {
         }
     }
 
-    /// No group is woken, since safety must not depend on that. Other messages wake it at any time.
+    /// Sends the node's messages, but wakes no group, since safety must not depend on that. Other messages can wake it at any time.
     private mutating func send(_ output: NodeLeases.Output?) {
         for (message, receiver) in output?.messages ?? [] {
             packets.append(.node(scenario.hasReadLeases ? message : message.withoutProbes, from: state.group.identity.node, to: receiver))
@@ -102,7 +102,7 @@ struct Turn {
         for envelope in output.messages { packets.append(.group(envelope.simplified(keepsProbe: scenario.hasReadLeases))) }
         if let write = output.write { state.pending.append(write) }
         renumber()
-        // A request that is repeated while it waits has the same answer, so it is kept once.
+        // A duplicate of a pending request has the same answer, so only one is kept.
         for request in output.reads where !state.ledgerReads.contains(request) { state.ledgerReads.append(request) }
         applied += output.apply
         if let last = output.apply.last { state.handed = last.slot }
@@ -150,7 +150,7 @@ struct Turn {
             throw Violation(property: "a later life has forgotten the promise of \(state.ledger.promise)")
         }
         state.handed = table
-        // A peer that never restarts is known at once. The messages to and from it are the same before it has sent anything.
+        // A peer that never restarts is introduced immediately. Messages to and from it are the same as before it sent anything.
         for node in 0..<Scenario.nodeCount where scenario.members[node] != old.node && scenario.restartsMax[node] == 0 {
             _ = state.group.step(.received(scenario.introduction(of: scenario.identity(1, of: node), to: identity)), at: now)
         }
@@ -166,7 +166,7 @@ extension Turn {
         // A holder checks its lease when the read arrives, and a leader when the table has answered.
         guard let ballot = state.group.status.readsUnder, state.group.leads != nil || now < state.readsUntil else { return }
         state.reads += 1
-        // Much may happen within one unit of time. A message sent earlier in it must not count as sent after the read arrived.
+        // Many events share one unit of time. A message sent earlier in that unit must not count as sent after the read arrived.
         state.read = ReplicaState.Read(
             ballot: ballot, arrivedAt: now + TimeSpan(nanoseconds: 1), needs: state.group.horizon, required: Slot(UInt64(required)))
         settleRead()

@@ -1,6 +1,6 @@
 import DecreePaxos
 
-/// Numbers for messages, votes and values. These occur again and again, and sets of numbers are small and quick to compare.
+/// Interns messages, votes and values as numbers. They recur often, and sets of numbers are small and fast to compare.
 struct Vocabulary {
     /// An acceptance of a value at a ballot, by any replica.
     struct Vote: Hashable {
@@ -24,11 +24,11 @@ struct Vocabulary {
 
     /// A configuration that some replica has accepted.
     struct Members: Hashable {
-        /// The slot from which on it governs, once it is chosen.
+        /// The first slot that it governs, once it is chosen.
         let governsFrom: Slot
-        /// Their places in the scenario.
+        /// The voters' indices in the scenario.
         let voters: [Int]
-        /// The acceptances of it.
+        /// The votes for this configuration, as a bit set.
         var votes: UInt64
     }
 
@@ -42,12 +42,12 @@ struct Vocabulary {
     /// By slot: the values.
     private(set) var valuesOfSlot: [UInt64] = [0]
     private(set) var members: [Members] = []
-    /// Who votes before that.
+    /// The voters of the initial configuration.
     let firstVoters: [Int]
     private let alpha: Int
     /// By receiver: the messages to it, in the order in which they were first sent.
     private(set) var inboxes: [[Int32]] = Array(repeating: [], count: Scenario.nodeCount)
-    /// By message: its place in its receiver's inbox.
+    /// By message: its position in its receiver's inbox.
     private(set) var places: [Int32] = []
 
     init(alpha: Int, learners: [Int]) {
@@ -116,7 +116,7 @@ struct Vocabulary {
     }
 }
 
-/// A scenario has more of something than there are numbers for, so it can't be explored completely.
+/// A scenario has more votes, values or replica states than can be numbered, so it can't be explored completely.
 struct LimitReached: Error {
     let what: String
 }

@@ -25,7 +25,7 @@ package struct DiskCounters: Hashable, Sendable {
 
     package var database = File()
     package var writeAheadLog = File()
-    /// Of all files and directories.
+    /// The syncs of all files and directories.
     package var syncs = 0
 
     mutating func count(_ operation: Operation) {

@@ -1,11 +1,11 @@
 /// Access to whole files by name, for a process that does not keep them open.
 extension DiskProcess {
-    /// Nil if there is no such file.
+    /// The file's size. Nil if there is no such file.
     package func byteCount(of path: String) throws(DiskError) -> Int? {
         try inspect { (state) in state.names.names[path].flatMap { state.file($0)?.contents.count } }
     }
 
-    /// Returns fewer than `count` bytes at the end of the file.
+    /// Reads `count` bytes, or fewer at the end of the file.
     package func read(_ path: String, at offset: Int, count: Int) throws(DiskError) -> [UInt8] {
         let file = try file(path)
         return try perform(.read, .other, path, byteCount: count) { (state) in
@@ -14,7 +14,7 @@ extension DiskProcess {
         }
     }
 
-    /// Creates the file if there is none.
+    /// Writes the bytes, and creates the file if it does not exist.
     package func write(_ bytes: [UInt8], to path: String, at offset: Int) throws(DiskError) {
         try perform(.write, .other, path, byteCount: bytes.count) { (state) throws(DiskError) in
             let file = try state.open(path, kind: .other, creates: true)

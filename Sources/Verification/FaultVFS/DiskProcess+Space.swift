@@ -1,5 +1,6 @@
 extension DiskProcess {
-    /// Identifies a file. Another file that gets the same name later has another number. Nil if there is no such file.
+    /// A number that identifies the file, like an inode number: a later file of the same name has a different one. Nil if there is no such
+    /// file.
     package func fileNumber(of path: String) -> UInt64? { (try? file(path)).map { UInt64($0) } }
 
     /// Nil if the disk has no limit.

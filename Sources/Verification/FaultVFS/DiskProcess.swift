@@ -12,7 +12,8 @@ package struct DiskProcess: Sendable {
 
     package var isAlive: Bool { disk.state.withLock { $0.isAlive(processNumber) } }
 
-    /// The parent must exist. The name is durable after a `syncDirectory` of the parent. Returns false if the directory existed before.
+    /// Creates a directory, or returns false if it already exists. The parent must exist. The name is durable after a `syncDirectory` of
+    /// the parent.
     package func makeDirectory(_ path: String) throws(DiskError) -> Bool {
         try perform(.makeDirectory, .other, path) { (state) throws(DiskError) in
             if state.names.contains(directory: path) { return false }
@@ -25,7 +26,7 @@ package struct DiskProcess: Sendable {
         try perform(.syncDirectory, .other, path) { (state) in state.syncDirectory(path) }
     }
 
-    /// Sorted.
+    /// The names in a directory, sorted.
     package func names(in directory: String) throws(DiskError) -> [String] {
         try inspect { (state) throws(DiskError) in
             guard state.names.contains(directory: directory) else { throw .missing }
@@ -33,7 +34,7 @@ package struct DiskProcess: Sendable {
         }
     }
 
-    /// Writes a whole file over itself, in pieces.
+    /// Rewrites a whole file with its own contents, in chunks.
     package func renew(_ path: String) throws(DiskError) {
         let file = try file(path)
         let chunkBytes = 1 << 16
@@ -56,7 +57,7 @@ package struct DiskProcess: Sendable {
             .sync, kind, path,
             spoiled: { (state) throws(DiskError) in
                 state.loseSync(file)
-                // What this closure has done to the state stays, even though it throws.
+                // The change to the state is kept, even though the closure throws.
                 throw .inputOutput
             }, { (state) in state.sync(file) })
     }
@@ -69,7 +70,7 @@ package struct DiskProcess: Sendable {
         try perform(.delete, .other, path) { (state) throws(DiskError) in try state.delete(path) }
     }
 
-    /// Runs `body` on the disk's state. It costs the disk nothing, and fails only if the process is dead.
+    /// Runs `body` on the disk's state. It does not count as a disk operation, and fails only if the process is dead.
     func inspect<Result: Sendable>(_ body: (inout DiskState) throws(DiskError) -> Result) throws(DiskError) -> Result {
         try disk.state.withLock { (state) throws(DiskError) -> Result in
             guard state.isAlive(processNumber) else { throw .dead }
@@ -77,7 +78,7 @@ package struct DiskProcess: Sendable {
         }
     }
 
-    /// Counts the operation, asks the watcher what goes wrong with it, and does it.
+    /// Counts the operation, asks the watcher which fault to inject, if any, and performs it.
     func perform<Result: Sendable>(
         _ action: Operation.Action, _ file: FileKind, _ path: String, byteCount: Int = 0,
         spoiled: ((inout DiskState) throws(DiskError) -> Result)? = nil, _ body: (inout DiskState) throws(DiskError) -> Result
@@ -106,7 +107,7 @@ package struct DiskProcess: Sendable {
             case .error: throw .inputOutput
             case .full: throw action == .write ? .full : .inputOutput
             case .powerLoss:
-                // A sync that was under way has made nothing durable for certain. Everything else has reached the cache.
+                // An interrupted sync guarantees no durability. Any other operation has reached the cache.
                 if action != .sync, action != .syncDirectory { _ = try body(&state) }
                 state.isHalted = true
                 throw .dead

@@ -14,7 +14,7 @@ struct DiskState {
     var operationCount: UInt64 = 0
     /// The limit in bytes for all files together. Nil means no limit.
     var capacity: Int?
-    /// What goes wrong with the write that is being done, without an error.
+    /// The silent fault to inject into the current write.
     var writeFault: Fault?
     var watch: (@Sendable (Operation) -> Fault?)?
 
@@ -24,7 +24,7 @@ struct DiskState {
 
     func file(_ file: FileID) -> SimulatedFile? { files[file] }
 
-    /// Returns the file's id. If there is no such file, `creates` says whether to make it.
+    /// Returns the file's ID. If there is no such file, `creates` says whether to create it.
     mutating func open(_ path: String, kind: FileKind, creates: Bool) throws(DiskError) -> FileID {
         if let file = names.names[path] { return file }
         guard creates, names.contains(directory: NameSpace.directory(of: path)) else { throw .missing }
@@ -33,7 +33,7 @@ struct DiskState {
         return file
     }
 
-    /// Makes a file without a name, which is gone with the process.
+    /// Creates an unnamed file, which disappears when the process ends.
     mutating func makeFile(_ kind: FileKind) -> FileID {
         lastFile += 1
         files[lastFile] = SimulatedFile(kind: kind)
@@ -44,7 +44,7 @@ struct DiskState {
         let growth = offset + bytes.count - (files[file]?.contents.count ?? 0)
         if let capacity, growth > 0, usedBytes + growth > capacity { throw .full }
         guard let writeFault, let length = files[file]?.contents.count else { return files[file]?.write(bytes, at: offset) ?? () }
-        // The file system knows the new length, whatever the disk does with the bytes.
+        // The file system records the new length, even if the disk loses the bytes.
         if growth > 0 { files[file]?.truncate(to: length + growth) }
         guard writeFault == .misdirectedWrite else { return }
         let page = Int.random(in: 0...(length + max(growth, 0) - bytes.count) / 4096, using: &random)

@@ -18,21 +18,21 @@ package struct VirtualClock {
     package static var stopped: VirtualClock { VirtualClock(now: { 1_767_225_600_000 }, sleep: { _ in }) }
 }
 
-/// A virtual file system of SQLite over a `SimulatedDisk`: one process's access to its disk (<https://www.sqlite.org/vfs.html>).
+/// A SQLite virtual file system over a `SimulatedDisk`: one process's access to its disk (<https://www.sqlite.org/vfs.html>).
 ///
-/// One value serves the process from one start to its end. After `SimulatedDisk.crash` or `kill`, the value is dead, and so is everything that it has
-/// open. Connections may be closed then or later, and change nothing. After a restart the process makes another value, under the same name if it
-/// likes. One thread at a time may use the value and the connections that it opens.
+/// An instance serves one run of the process. After `SimulatedDisk.crash` or `kill`, the instance and all its open files are dead.
+/// Connections may be closed then or later, without effect. After a restart the process creates a new instance, which may have the same
+/// name. Only one thread at a time may use the instance and its connections.
 package final class FaultVFS {
     package let name: String
     package let process: DiskProcess
-    /// Room ends at a quota, not at the end of the disk. SQLite's unix VFS has a result of its own only for the latter.
+    /// Whether space runs out at a quota (`EDQUOT`) instead of a full disk. SQLite's unix VFS returns `SQLITE_FULL` only for a full disk.
     package var hasQuota = false
-    /// Files have the `FileLayer` of a node's own VFS. Without it the disk sees each call of SQLite.
+    /// Whether files go through `FileLayer`, as in a real node's VFS. Without it, the disk sees each of SQLite's calls.
     let isLayered: Bool
-    /// Tables that are opened from now on are synced and truncated in such pieces.
+    /// The chunk sizes in which tables opened from now on are synced and truncated.
     package var pacing: FileLayer.Pacing?
-    /// Decides whether a read at this offset is refused, if it may not wait.
+    /// Decides whether a nonblocking read at this offset is refused.
     package var refusal: (Int64) -> NonblockingReads.Refusal? = { _ in nil }
     private let clock: VirtualClock
     private var random: SplitMix64
@@ -40,7 +40,7 @@ package final class FaultVFS {
     private let table: UnsafeMutablePointer<sqlite3_vfs>
     private let namePointer: UnsafeMutablePointer<CChar>
     private var isRegistered = false
-    /// What the connections to each open database share. A node goes when its last connection does.
+    /// The shared state of each open database. It is released with the database's last connection.
     private var nodes: [WeakNode] = []
 
     private struct WeakNode {
@@ -71,24 +71,24 @@ package final class FaultVFS {
         namePointer.deallocate()
     }
 
-    /// From here on connections can open files by this VFS's name. If two VFS have the same name, SQLite finds the later one.
+    /// Lets connections open files through this VFS's name. If two VFSs have the same name, SQLite finds the later one.
     package func register() throws(DiskError) {
         guard !isRegistered else { return }
         guard sqlite3_vfs_register(table, 0) == SQLITE_OK else { throw .inputOutput }
         isRegistered = true
     }
 
-    /// Open files stay open.
+    /// Removes the VFS's name from SQLite. Open files stay open.
     package func unregister() {
         if isRegistered { sqlite3_vfs_unregister(table) }
         isRegistered = false
     }
 
-    /// Restarts SQLite's own random numbers from a seed, after which they are not random any more. The whole program shares them, and the salts of
-    /// write-ahead logs come from them. So a run repeats byte for byte only if nobody else uses SQLite meanwhile.
+    /// Seeds SQLite's own random number generator, which makes it deterministic. The whole program shares that generator, and the salts of
+    /// write-ahead logs come from it. So a run repeats byte for byte only if nothing else uses SQLite meanwhile.
     package static func seedSQLite(_ seed: UInt64) {
         var random = SplitMix64(seed: seed)
-        // SQLite takes zero for no seed.
+        // SQLite treats zero as "no seed".
         _ = decree_sqlite3_seed_randomness(Int32(truncatingIfNeeded: random.next()) | 1)
     }
 

@@ -26,7 +26,7 @@ struct FaultFile {
     }
 }
 
-/// Runs `body` on the file's handle. What it throws becomes SQLite's code for `operation`.
+/// Runs `body` on the file's handle, and converts its errors to SQLite's result code for `operation`.
 private func call(
     _ file: UnsafeMutablePointer<sqlite3_file>?, _ operation: IOError, _ body: (OpenFile) throws(DiskError) -> Int32
 ) -> Int32 {
@@ -35,7 +35,7 @@ private func call(
 }
 
 extension sqlite3_io_methods {
-    /// Version 2 has the shared index of a write-ahead log, and no memory-mapped files.
+    /// The method table. Version 2 supports the shared index of a write-ahead log, but not memory-mapped files.
     static func fault() -> sqlite3_io_methods {
         var methods = sqlite3_io_methods()
         methods.iVersion = 2
@@ -49,7 +49,8 @@ extension sqlite3_io_methods {
             if value.pointee < 0 { value.pointee = handle.keepsWAL ? 1 : 0 } else { handle.keepsWAL = value.pointee > 0 }
             return SQLITE_OK
         }
-        // These are the answers of SQLite's unix VFS. SQLite pads to 4096 bytes, whatever the sectors are. The bytes next to a write are safe.
+        // The same values as in SQLite's unix VFS: SQLite pads to 4096 bytes whatever the sector size, and a write does not damage adjacent
+        // bytes.
         methods.xSectorSize = { _ in 4096 }
         methods.xDeviceCharacteristics = { _ in SQLITE_IOCAP_POWERSAFE_OVERWRITE }
         return methods

@@ -1,10 +1,10 @@
 /// Identifies a file, whatever its names are.
 typealias FileID = Int
 
-/// Says which names belong to which files, both as processes see them and as a loss of power would leave them.
+/// Maps names to files, both as processes see them and as a power loss would leave them.
 ///
-/// A name that is made, moved or removed is durable only once its directory has been synced. Until then a crash may keep or lose each of these
-/// changes by itself.
+/// Creating, moving or removing a name is durable only once its directory has been synced. Until then a crash may keep or lose each of
+/// these changes independently.
 struct NameSpace {
     enum Change {
         case link(name: String, FileID)

@@ -1,7 +1,7 @@
 import DecreeCSQLite
 import Glibc
 
-/// A file that SQLite has open. For as long, it keeps the VFS, and what it shares with other connections.
+/// A file that SQLite has open. It keeps the VFS alive, and the state that it shares with other connections.
 final class OpenFile {
     let vfs: FaultVFS
     let file: FileID
@@ -64,7 +64,7 @@ final class OpenFile {
 }
 
 extension FaultVFS {
-    /// Returns SQLite's code for the error, and sets the system's error behind it. `operation` is the second byte of an `SQLITE_IOERR_…` code, whose
+    /// Returns SQLite's code for the error, and sets `errno` to match. `operation` is the second byte of an `SQLITE_IOERR_…` code, whose
     /// macros Swift does not import.
     func code(of error: DiskError, in operation: IOError) -> Int32 {
         errno = error != .full ? EIO : hasQuota ? EDQUOT : ENOSPC

@@ -1,4 +1,4 @@
-/// One call that reaches the disk. The watcher learns of it before it is done, and may let virtual time pass, or spoil it with a fault.
+/// One call that reaches the disk. The watcher sees it before it runs, and may advance virtual time or inject a fault.
 package struct Operation: Hashable, Sendable {
     package enum Action: Hashable, Sendable {
         case open
@@ -24,19 +24,19 @@ package struct Operation: Hashable, Sendable {
 package enum Fault: Hashable, Sendable {
     /// The call fails and does nothing.
     case error
-    /// The call fails for lack of room, whatever the capacity. Calls that take no room fail as with `error`.
+    /// The call fails with a full disk, whatever the capacity. Calls that need no space fail as with `error`.
     case full
-    /// A sync fails, *and what it should have written counts as written from then on*, as in Linux. Later syncs succeed, and readers see the data. A
-    /// loss of power takes it away, except for what had happened to reach the platter. Other calls fail as with `error`.
+    /// A sync fails, *and its dirty pages count as clean from then on*, as in Linux. Later syncs succeed, and readers see the data. A power
+    /// loss drops the data, except for what happened to reach the platter. Other calls fail as with `error`.
     case failedSync
     /// Like `failedSync`, but the error is a full disk. File systems that allocate blocks late, such as NFS, report it at a sync.
     case fullAtSync
-    /// The machine stops during the call. Afterwards a write may be kept, dropped or torn, and a sync may be done in part. Nothing is answered from
-    /// here on, until `SimulatedDisk.crash` starts the machine again.
+    /// The machine stops during the call. A write may be kept, dropped or torn, and a sync may be partial. All calls fail from then on,
+    /// until `SimulatedDisk.crash` starts the machine again.
     case powerLoss
     /// A write succeeds, and the file keeps its former bytes. Other calls are not affected.
     case lostWrite
-    /// Likewise, and the bytes land at another page of the same file.
+    /// Like `lostWrite`, but the bytes land at another page of the same file.
     case misdirectedWrite
 }
 

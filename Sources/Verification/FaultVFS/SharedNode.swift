@@ -1,7 +1,7 @@
 import DecreeCSQLite
 
-/// What one process's connections to one database share: their locks, and the index of the write-ahead log. It stays for as long as one of them is
-/// open, dead or not, because SQLite keeps pointers into its memory.
+/// What one process's connections to one database share: their locks, and the index of the write-ahead log. It lives as long as any of them
+/// is open, even after the process has died, because SQLite keeps pointers into its memory.
 final class SharedNode {
     let file: FileID
     private var regions: [UnsafeMutableRawPointer] = []
@@ -48,7 +48,7 @@ final class SharedNode {
 
     var isReserved: Bool { holder != nil }
 
-    /// Nil if there is no such region yet, and `extends` is false.
+    /// The shared-memory region at `index`. Nil if it does not exist yet and `extends` is false.
     func region(_ index: Int, size: Int, extends: Bool) -> UnsafeMutableRawPointer? {
         guard index >= regions.count else { return regions[index] }
         guard extends else { return nil }

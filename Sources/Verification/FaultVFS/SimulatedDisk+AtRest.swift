@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Changes a directory while nobody uses it: its files are lost, or put back as they were before. Such changes are durable at once.
+/// Changes to a directory that is not in use: its files are lost, or rolled back to an earlier copy. Such changes are durable immediately.
 extension SimulatedDisk {
     package struct Image: Sendable {
         fileprivate let directory: String
@@ -25,7 +25,7 @@ extension SimulatedDisk {
     /// The names of the files in a directory, as processes see them.
     package func names(in directory: String) -> [String] { state.withLock { $0.names.names(in: directory) } }
 
-    /// Gives the directory the image's files, and no others.
+    /// Replaces the directory's files with those of the image.
     package func restore(_ image: Image) {
         state.withLock { state in
             state.removeFiles(in: image.directory)

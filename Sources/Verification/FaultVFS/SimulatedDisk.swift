@@ -1,8 +1,9 @@
 import DecreeRandomness
 import Synchronization
 
-/// The disk of one machine, in memory. At a loss of power it forgets what was not synced, and it fails when it is told to. docs/internals/simulated-disk.md says what
-/// it models and what it does not. Each random choice comes from the seed or from the caller's generator.
+/// The disk of one machine, in memory. A power loss can drop whatever was not synced, and faults can be injected.
+/// docs/internals/simulated-disk.md says what it models and what it does not. Each random choice comes from the seed or from the caller's
+/// generator.
 ///
 /// SQLite reaches it through a `FaultVFS`.
 package final class SimulatedDisk: Sendable {
@@ -14,8 +15,7 @@ package final class SimulatedDisk: Sendable {
 
     private init(_ state: DiskState) { self.state = Mutex(state) }
 
-    /// Returns what would be found if the power failed at this very moment. That is a disk of its own, which nobody watches. This disk does not
-    /// change.
+    /// Returns a copy of the disk as a power loss at this moment would leave it. The copy has no watcher, and this disk does not change.
     package func copyWithoutPower(seed: UInt64) -> SimulatedDisk {
         var copy = state.withLock { $0 }
         var random = SplitMix64(seed: seed)
@@ -25,8 +25,8 @@ package final class SimulatedDisk: Sendable {
         return SimulatedDisk(copy)
     }
 
-    /// Calls `watch` before each operation, outside of any lock. It returns the fault to inject, or nil. It may also let virtual time pass, for an
-    /// operation that takes long on a real disk.
+    /// Calls `watch` before each operation, outside of any lock. It returns the fault to inject, or nil. It may also let virtual time pass,
+    /// for an operation that takes long on a real disk.
     package func watch(_ watch: (@Sendable (Operation) -> Fault?)?) {
         state.withLock { $0.watch = watch }
     }
@@ -36,22 +36,22 @@ package final class SimulatedDisk: Sendable {
     /// The number of operations so far, which is also the number of the last one.
     package var operationCount: UInt64 { state.withLock { $0.operationCount } }
 
-    /// Limits the bytes of all files together. A write that would exceed the limit finds no room. Nil means no limit.
+    /// Limits the total size of all files. A write that would exceed the limit fails with a full disk. Nil means no limit.
     package func setCapacity(bytes: Int?) {
         state.withLock { $0.capacity = bytes }
     }
 
     package var usedBytes: Int { state.withLock { $0.usedBytes } }
 
-    /// The power fails, and comes back. Each write, truncation and name that was not synced is kept, dropped or torn. Everything that processes had
-    /// open before is dead: it fails, and changes nothing.
+    /// Simulates a power loss and a restart. Each unsynced write, truncation and name is kept, dropped or torn. All handles opened before
+    /// are dead: their calls fail, and change nothing.
     package func crash(using random: inout some RandomNumberGenerator) {
         // The closure can't capture the caller's generator, which is `inout`.
         var drawn = SplitMix64(seed: random.next())
         state.withLock { $0.crash(using: &drawn) }
     }
 
-    /// Ends the process, while the machine keeps running. Nothing is lost, and nothing more is durable than was before.
+    /// Ends the process, while the machine keeps running. Nothing is lost, and unsynced data stays unsynced.
     package func kill() {
         state.withLock { $0.beginProcess() }
     }
@@ -64,12 +64,12 @@ package final class SimulatedDisk: Sendable {
         state.withLock { state in state.names.names[path].flatMap { state.file($0)?.contents } }
     }
 
-    /// 0 if there is no such file.
+    /// The file's size, or 0 if there is no such file.
     package func byteCount(of path: String) -> Int {
         state.withLock { state in state.names.names[path].flatMap { state.file($0)?.contents.count } ?? 0 }
     }
 
-    /// Whether a loss of power would take nothing from a file. Truncated bytes may still come back. True if there is no such file.
+    /// Whether the file's contents would survive a power loss. Truncated bytes may still come back. True if there is no such file.
     package func isSynced(_ path: String) -> Bool {
         state.withLock { state in state.names.names[path].map { state.isSynced($0) } ?? true }
     }

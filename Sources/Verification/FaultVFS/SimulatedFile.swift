@@ -13,7 +13,7 @@ struct SimulatedFile {
     let kind: FileKind
     private(set) var contents: [UInt8] = []
     private var platter: [UInt8] = []
-    /// In the order of the calls.
+    /// The unsynced changes, in call order.
     private var pending: [Change] = []
     /// A failed sync may have left changes that are neither pending nor on the platter.
     private var mayHaveHoles = false
@@ -29,7 +29,7 @@ struct SimulatedFile {
         Self.write(bytes, at: offset, to: &contents)
     }
 
-    /// Returns how many bytes there were to read.
+    /// Returns the number of bytes read.
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int) -> Int {
         guard offset < contents.count else { return 0 }
         let count = min(buffer.count, contents.count - offset)
@@ -47,7 +47,7 @@ struct SimulatedFile {
         pending = []
     }
 
-    /// Some pending changes reach the platter, and the rest never will. Nothing is pending any more.
+    /// Simulates a failed sync: some pending changes reach the platter, and the rest never will. None stays pending.
     mutating func loseSync(using random: inout some RandomNumberGenerator) {
         settle(using: &random)
         pending = []
@@ -55,7 +55,7 @@ struct SimulatedFile {
     }
 
     mutating func isSynced() -> Bool {
-        // A failed sync may also have lost a truncation. That takes nothing from the contents.
+        // A failed sync may also have lost a truncation, which loses none of the contents.
         if mayHaveHoles, platter.starts(with: contents) { mayHaveHoles = false }
         if mayHaveHoles { return false }
         return pending.isEmpty || pending.allSatisfy(\.isTruncation) && platter.starts(with: contents)
@@ -75,8 +75,8 @@ struct SimulatedFile {
         if offset < platter.count { platter[offset] ^= mask }
     }
 
-    /// Keeps each change, drops it, or tears it into sectors. The changes are applied in their order, so each sector ends up with some version of
-    /// itself. A change may survive without those before it. This covers all that a disk's cache can do.
+    /// Keeps each change, drops it, or tears it into sectors. The changes are applied in their order, so each sector ends up with some
+    /// version of itself. A change may survive without those before it. This covers all that a disk's cache can do.
     private mutating func settle(using random: inout some RandomNumberGenerator) {
         // This includes the extremes: everything lost, and everything kept.
         let keptPercent = Int.random(in: 0...4, using: &random) * 25

@@ -49,7 +49,7 @@ package struct SimulatedFiles: StorageFileSystem {
         try sync(path)
     }
 
-    /// A simulated disk has no bad sectors: its errors end the process.
+    /// A plain read, padded with zeros. A simulated disk has no bad sectors: its errors end the process.
     package func readPastBadSectors(_ path: String, at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
         let bytes: [UInt8] = try read(path, at: UInt64(offset), count: count)
         return bytes + repeatElement(0, count: count - bytes.count)
@@ -59,7 +59,7 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("write", path) { () throws(DiskError) in try process.write(bytes, to: path, at: Int(offset)) }
     }
 
-    /// A crash may keep any unsynced write anyway.
+    /// Does nothing, since a crash may keep any unsynced write anyway.
     package func writeBehind(_ path: String, upTo end: UInt64) throws(StorageError) {}
 
     package func sync(_ path: String) throws(StorageError) {
@@ -70,7 +70,7 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("rename", path) { () throws(DiskError) in try process.rename(path, to: other) }
     }
 
-    /// Links are only for other programs, and a simulated disk has none.
+    /// Does nothing: links exist only for other programs, and a simulated disk has none.
     package func symlinkDatabase(_ path: String, to target: String) {}
 
     package func tryLink(_ path: String, as link: String) {}
@@ -103,7 +103,7 @@ package struct SimulatedFiles: StorageFileSystem {
         }
     }
 
-    /// A simulated `-shm` is in memory.
+    /// Does nothing: a simulated `-shm` file is in memory.
     package func prepareWALIndex(of database: String) {}
 
     package func tryDeleteFile(_ path: String) -> Bool { (try? process.delete(path)) != nil }

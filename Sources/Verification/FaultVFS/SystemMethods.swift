@@ -6,7 +6,7 @@ private func system(_ vfs: UnsafeMutablePointer<sqlite3_vfs>?) -> FaultVFS? {
     vfs?.pointee.pAppData.map { Unmanaged<FaultVFS>.fromOpaque($0).takeUnretainedValue() }
 }
 
-/// The time from the beginning of SQLite's clock, at noon of its first Julian day, to 1970.
+/// The time from SQLite's epoch, noon of Julian day 0, to 1970.
 private let millisecondsFromJulianDayTo1970: Int64 = 210_866_760_000_000
 
 extension sqlite3_vfs {
@@ -49,7 +49,7 @@ extension sqlite3_vfs {
                 errno = EIO
                 return SQLITE_CANTOPEN
             }
-            // A table can't be opened without its sums.
+            // A table can't be opened without its page checksums, which `FileLayer` provides.
             let isTable = name.map { strstr($0, "/table-") != nil || strstr($0, "/snapshots/") != nil } ?? false
             if vfs.isLayered || isTable { FileLayer.add(to: file, path: name, flags: flags, pacing: isTable ? vfs.pacing : nil) }
             flagsResult?.pointee = flags

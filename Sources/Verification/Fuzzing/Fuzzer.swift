@@ -1,9 +1,10 @@
 package import DecreeRandomness
 import Glibc
 
-/// One round of a fuzzer: its random numbers, and the input that it is trying. The seed determines the whole round (docs/internals/testing.md, "Fuzzing").
+/// One round of a fuzzer: its random numbers, and the input that it is trying. The seed determines the whole round
+/// (docs/internals/testing.md, "Fuzzing").
 package struct Fuzzer {
-    /// Each has a test of the name `fuzz` and its own.
+    /// The fuzz targets. Each has a test named after it, such as `fuzzRequests`.
     package enum Target: String, CaseIterable, Sendable {
         case requests, commands, procedures, dumps, entries, outcomes, frames, libraries
     }
@@ -41,7 +42,7 @@ package struct Fuzzer {
 
     private static func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
 
-    /// Has to precede each use of an input, so that a trap can name it.
+    /// Records the next input. Call it before each use of an input, so that a trap can print it.
     package mutating func willTry(_ input: [UInt8]) {
         attempt.number += 1
         attempt.input = input
@@ -64,7 +65,7 @@ package struct Fuzzer {
         (0..<number(lengths)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
     }
 
-    /// A number at or beside a power of two where some type or limit ends, or its negative.
+    /// A number at or near a power of two that bounds some type or limit, or its negative.
     package mutating func boundary() -> Int64 {
         let power: Int64 = 1 << pick([0, 1, 6, 7, 8, 31, 32, 48, 53, 60, 62, 63, 63, 63])
         return (isTrue(oneIn: 3) ? 0 &- power : power) &+ Int64(number(-2...1))

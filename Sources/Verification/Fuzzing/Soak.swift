@@ -1,6 +1,6 @@
 import Glibc
 
-/// Tells the long run of `make soak` from the quick one of `make test`.
+/// Distinguishes the long run of `make soak` from the short one of `make test`.
 package enum Soak {
     package static let isRunning: Bool = getenv("DECREE_SOAK") != nil
 

@@ -1,11 +1,11 @@
 import Glibc
 import Synchronization
 
-/// An input, and how to get it again.
+/// A fuzzer's input, and how to reproduce it.
 struct Attempt: CustomStringConvertible, Sendable {
     let target: Fuzzer.Target
     let seed: UInt64
-    /// Counts the inputs of the round.
+    /// The input's number within its round.
     var number: Int = 0
     var input: [UInt8] = []
 
@@ -52,7 +52,8 @@ enum TrapReport {
         return previous
     }
 
-    /// This is not safe in a signal handler, but the process ends anyway. After the return the fault happens again, under the previous handler.
+    /// Prints the inputs being tried. This is not async-signal-safe, but the process ends anyway. When it returns, the fault happens again
+    /// under the previous handler.
     private static func handle(_ number: Int32) {
         signal(number, SIG_DFL)
         state.withLockIfAvailable { state in

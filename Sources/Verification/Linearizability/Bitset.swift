@@ -1,5 +1,5 @@
-/// A set of small integers with a fixed capacity. All sets of one search have the same capacity. The first 64 integers are stored inline, so that the
-/// usual search allocates nothing for them.
+/// A set of small integers with a fixed capacity. All sets of one search have the same capacity. The first 64 integers are stored inline,
+/// so that the usual search allocates nothing for them.
 struct Bitset: Hashable {
     private var low: UInt64 = 0
     private var high: [UInt64]

@@ -1,6 +1,7 @@
 /// Records which calls need each state, and which calls can produce it.
 struct Dependencies<M: Model> {
-    /// For each state, by its number: the calls of known outcome that need it, and those that may result in it, in the order of their returns.
+    /// For each state, by its number: the calls of known outcome that need it, and those that may result in it, in the order of their
+    /// returns.
     private var needing: [[Int]] = []
     private var leaving: [[Int]] = []
     /// For each state: the calls of unknown outcome that may result in it, as indices into `Timeline.unknowns`.

@@ -1,11 +1,11 @@
-/// What later calls say about the state, in a history in which calls only add to it: it must be the beginning of whatever is read later. Without this,
-/// the search would place calls of unknown outcome in every order, and learn of its mistakes only at the next read.
+/// Prunes the search for an append-only history: the state must be a prefix of whatever is read later. Without this, the search would place
+/// calls of unknown outcome in every order, and find a wrong order only at the next read.
 struct Growth<M: Model> {
     private let model: M
-    /// For each return: the smallest state that a call needs which begins later.
+    /// For each return: the shortest state needed by any call that begins after it.
     private let nextNeeded: [M.State?]
 
-    /// Nil if some call does more than to add.
+    /// Nil if the history is not append-only.
     init?(_ model: M, _ timeline: Timeline<M>) {
         guard timeline.operations.allSatisfy({ model.onlyAdds($0.input) }) else { return nil }
         self.model = model

@@ -1,7 +1,7 @@
-/// The behaviour of one object when calls come one at a time. It is the specification that a concurrent history is checked against.
+/// The sequential specification of one object, against which a concurrent history is checked.
 ///
-/// A model is deterministic: a state and an input give one next state. A call of unknown outcome may also never take effect, but that is the
-/// checker's business.
+/// A model is deterministic: a state and an input give one next state. A call of unknown outcome may also never take effect, but the
+/// checker handles that.
 package protocol Model: Sendable {
     associatedtype State: Hashable & Sendable
     associatedtype Input: Hashable & Sendable
@@ -12,11 +12,12 @@ package protocol Model: Sendable {
     /// The state after `input`. Nil if the call can't return `output` in `state`. An `output` of nil is unknown, and always fits.
     func step(_ state: State, _ input: Input, _ output: Output?) -> State?
 
-    /// What a call with this output does to the state, *whatever the state is*. `.depends` is always a correct answer, but makes the search slower.
+    /// What a call with this output does to the state, *whatever the state is*. `.depends` is always a correct answer, but makes the search
+    /// slower.
     func effect(_ input: Input, _ output: Output?) -> Effect<State>
 
-    /// The only state in which the call can return its output, if there is only one. For a read, that is the value that it returned. Nil is always a
-    /// correct answer, but makes the search slower.
+    /// The only state in which the call can return its output, if there is only one. For a read, that is the value that it returned. Nil is
+    /// always a correct answer, but makes the search slower.
     func needed(_ input: Input, _ output: Output?) -> State?
 
     /// Whether the call only observes, or adds to the end of the state. False is always a correct answer, but makes the search slower.
@@ -25,8 +26,8 @@ package protocol Model: Sendable {
     /// Whether `later` can come after `state` by calls that only add.
     func canGrow(_ state: State, into later: State) -> Bool
 
-    /// Whether neither the next state nor the output depends on the state, as with a plain write. Nobody can ever know the state right before such a
-    /// call. False is always a correct answer, but makes the search slower.
+    /// Whether the call is a blind write: neither the next state nor the output depends on the state. The state just before such a call
+    /// can't be observed. False is always a correct answer, but makes the search slower.
     func isBlind(_ input: Input) -> Bool
 }
 

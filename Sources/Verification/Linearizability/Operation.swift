@@ -1,7 +1,7 @@
 /// One call of a client on one object, as the client saw it.
 ///
-/// The times are those of any monotonic clock that all clients share, for example nanoseconds of `CLOCK_MONOTONIC`. Calls whose times touch count as
-/// concurrent. That can make a wrong history pass, but never a right one fail.
+/// The times come from any monotonic clock that all clients share, for example nanoseconds of `CLOCK_MONOTONIC`. Two calls count as
+/// concurrent if one returns exactly when the other begins. That can make a wrong history pass, but never a right one fail.
 package struct Operation<Input: Hashable & Sendable, Output: Hashable & Sendable>: Hashable, Sendable {
     /// The client. A process has one call open at a time.
     package var process: Int

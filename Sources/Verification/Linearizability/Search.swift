@@ -4,18 +4,18 @@
 /// is to let it take effect. A *position* holds the decisions so far: the state, the placed open calls, and the spent calls. At a return
 /// the search places open calls, fewest first, until the returning call is placed. Then it goes to the next return.
 ///
-/// The search leaves out some positions and orders, and loses nothing by that:
+/// The search prunes these positions and orders, without missing a solution:
 /// - **Seen positions** (Lowe 2017): what can follow depends on the position alone.
 /// - **Dominated positions**: two positions may differ only in the unknown calls that they have spent. If the spent calls of A are a subset
 ///   of those of B, then A can do all that B can, because a call of unknown outcome need never take effect.
-/// - **Observers at once**: a call that never changes the state is placed as soon as it fits. Any valid order that places it later stays
+/// - **Eager observers**: a call that never changes the state is placed as soon as it fits. Any valid order that places it later stays
 ///   valid with the call moved here: the call is already open, and it does not affect the calls in between.
-/// - **Lost states**: some later call may need a state (`Model.needed`). The search must not leave that state when no remaining call could bring it
-///   back. Where every value is written once, this settles most orders at once (Gibbons & Korach 1997).
+/// - **Lost states**: some later call may need a state (`Model.needed`). The search must not leave that state when no remaining call could
+///   bring it back. Where every value is written once, this decides most orders immediately (Gibbons & Korach 1997).
 /// - **Growth**: if calls only append to the state, the state must be a prefix of every value that is read later.
 /// - **Twins**: unknown calls with equal inputs are interchangeable, so the earliest is spent first.
-/// - **Pointless unknowns**: an unknown call right before a blind write leaves no trace, and the search tries the same order without it anyway. So it
-///   never carries along an unknown write of a value that nobody ever saw.
+/// - **Pointless unknowns**: an unknown call right before a blind write leaves no trace, and the search tries the same order without it
+///   anyway. So it never keeps an unknown write of a value that no call observed.
 struct Search<M: Model> {
     private let model: M
     private let timeline: Timeline<M>

@@ -13,12 +13,12 @@ struct Timeline<M: Model> {
 
     let operations: [M.Call]
     let returns: [Return]
-    /// Calls of unknown outcome, in the order of their invocations. Each stays open for good. Those that would only observe are left out, because
-    /// they constrain nothing.
+    /// Calls of unknown outcome, in the order of their invocations. Each stays open for good. Those that would only observe are left out,
+    /// because they constrain nothing.
     let unknowns: [Int]
     /// For each element of `unknowns`: the index of the previous one with the same input, or -1.
     let unknownTwins: [Int]
-    /// For each operation: its place in the set of placed calls while it is open. After a return another call may get the place.
+    /// For each operation: its bit in the set of placed calls while it is open. After its return, another call may reuse the bit.
     let places: [Int]
     let placeCount: Int
     /// For each operation: the returns between which it is open, as indices. The last one is its own.
@@ -82,7 +82,7 @@ struct Timeline<M: Model> {
     }
 }
 
-/// At equal times, calls begin before others return, because calls whose times touch are concurrent.
+/// An invocation or a return. At equal times, invocations sort first, so that such calls count as concurrent.
 private struct Moment: Comparable {
     let time: UInt64
     let isReturn: Bool

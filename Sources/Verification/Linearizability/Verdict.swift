@@ -1,9 +1,10 @@
 /// The result of a check.
 package enum Verdict<M: Model>: Sendable {
-    /// An order of the calls, by index, in which they give every answer that was seen. Unknown calls that are missing from it never took effect.
+    /// An order of the calls, by index, in which they give every answer that was seen. Unknown calls that are missing from it never took
+    /// effect.
     case linearizable(order: [Int])
     case notLinearizable(Explanation<M>)
-    /// Neither could be shown within the limit of steps.
+    /// The step limit was reached before the history was shown to be linearizable or not.
     case gaveUp(steps: Int)
 
     package var isLinearizable: Bool {
@@ -15,9 +16,9 @@ package enum Verdict<M: Model>: Sendable {
     }
 }
 
-/// How far an order could be found, and the call that does not fit after it.
+/// The longest valid order, and the call that does not fit after it.
 ///
-/// The search tried every order. This is one that came furthest, so the fault is at or before `misfit`.
+/// The search tried every order. This is one that got furthest, so the fault is at or before `misfit`.
 package struct Explanation<M: Model>: Sendable {
     package let operations: [M.Call]
     /// The longest order that was found, by index.

@@ -48,7 +48,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case holderCutAtRestart = "holder cut off as its leader restarts"
     case holderCutWithLeader = "holder cut off with its leader"
 
-    /// All kinds but those that belong to runs which are selected separately.
+    /// All kinds, except those that only specially selected runs inject.
     package static let usual = allCases.filter {
         ![.absence, .lostReplies, .lostWrite, .misdirectedWrite].contains($0) && $0.category != .holder
     }
@@ -56,7 +56,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
     /// The faults that need nothing but a `VirtualNetwork`.
     package static let ofLinks = usual.filter { $0.category == .network }
 
-    /// Damage that a run may draw. The other kinds of damage are known to go unnoticed sometimes: docs/internals/simulation-checks.md, "What is not covered".
+    /// Damage that a run may draw. The other kinds of damage are known to go unnoticed sometimes:
+    /// docs/internals/simulation-checks.md, "What is not covered".
     package static let damage: [FaultKind] = [
         .flippedLedger, .lostLedger, .lostLedger, .lostTable, .flippedTableLog, .flippedSnapshot, .wrongRow, .wrongRow, .rolledBack,
         .rolledBack,

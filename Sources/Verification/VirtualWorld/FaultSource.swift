@@ -1,6 +1,6 @@
 package import DecreePaxos
 
-/// The part of a world that injects faults. The faults of the network are the same in all worlds.
+/// The part of a simulation that injects faults. Network faults are the same in all kinds of simulation.
 package protocol FaultSource: AnyObject {
     var network: VirtualNetwork { get }
     var random: SeededRandom { get set }
@@ -10,7 +10,7 @@ package protocol FaultSource: AnyObject {
 }
 
 extension FaultSource {
-    /// `kind` is one of `FaultKind.ofLinks`.
+    /// Injects a network fault. `kind` is one of `FaultKind.ofLinks`.
     package func strikeNetwork(_ kind: FaultKind, _ node: NodeID, _ other: NodeID) {
         let there = Link(from: node, to: other)
         let back = there.reversed

@@ -30,7 +30,7 @@ package struct LinkSpeeds {
         return end - now
     }
 
-    /// How long bytes that are sent now wait for those before them.
+    /// How long bytes sent now wait behind earlier ones.
     package func backlog(of link: Link, at now: Instant) -> TimeSpan { max(now, freeAt[link] ?? now) - now }
 
     /// Bytes that had not left yet are lost with their connection.

@@ -8,10 +8,10 @@ package final class NodeClock {
 
     /// How much faster than true time the clock runs, in parts per million.
     private var rate: Int64
-    /// What the clock would show at `since` if the machine had never been restarted.
+    /// The clock's reading at `since`, as if the machine had never restarted.
     private var total: Int64
     private var since = Instant.zero
-    /// When the machine started, measured as `total` is.
+    /// When the machine started, on the same scale as `total`.
     package private(set) var begun: Int64 = 0
 
     package init(rate: Int64, offset: Int64) {
@@ -25,18 +25,18 @@ package final class NodeClock {
         self.rate = rate
     }
 
-    /// The machine has stood still since `earlier`, and its clock with it.
+    /// Simulates a frozen machine: the clock has not advanced since `earlier`.
     package func forget(since earlier: Instant, at now: Instant) {
         total = total(at: earlier)
         since = now
     }
 
-    /// The machine has started.
+    /// Restarts the local time at zero, as a reboot does.
     package func restart(at now: Instant) { begun = total(at: now) }
 
     package func local(_ instant: Instant) -> Instant { Instant(nanoseconds: total(at: instant) - begun) }
 
-    /// The true time at which the clock will have shown `local`, if its rate stays the same. At most slightly later than necessary.
+    /// The true time at which the clock reaches `local`, if its rate stays the same. The result may be slightly late, but never early.
     package func trueTime(of local: Instant) -> Instant {
         if local == .distantFuture { return local }
         return Instant(nanoseconds: since.nanoseconds + (local.nanoseconds + begun - total) * 1_000_000 / (1_000_000 + rate) + 1_000)

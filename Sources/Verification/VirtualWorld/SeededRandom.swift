@@ -1,7 +1,7 @@
 package import DecreePaxos
 import DecreeRandomness
 
-/// The only source of random numbers in a world.
+/// The only source of random numbers in a simulation.
 package struct SeededRandom: RandomNumberGenerator, Sendable {
     private var numbers: SplitMix64
 

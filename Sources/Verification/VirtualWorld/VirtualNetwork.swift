@@ -23,7 +23,7 @@ package final class VirtualNetwork {
     package var speeds = LinkSpeeds()
     /// One-way delays in microseconds.
     package var distances: [Link: Int64] = [:]
-    /// Each message takes so many microseconds more than its link's distance.
+    /// The random delay, in microseconds, that each message takes on top of its link's distance.
     package var jitter: ClosedRange<Int64> = 200...3_000
     package var lossPerMille = 0
     package var doublingPerMille = 0
@@ -40,7 +40,7 @@ package final class VirtualNetwork {
     private var cuts: [Traffic: [Link: Int]] = [:]
     private var connections: [Link: Connection] = [:]
 
-    /// The network does not look into messages, so a sender asks `isCut` for the kinds from `outcomes` on.
+    /// What a cut blocks. The network does not inspect messages, so for `outcomes` and the later cases the sender has to check `isCut`.
     package enum Traffic { case everything, datagrams, connections, outcomes, prepares, commits, entries }
 
     private struct Connection {
@@ -56,7 +56,7 @@ package final class VirtualNetwork {
         self.random = random
     }
 
-    /// Returns the number of copies that are under way, or nil if the link is cut.
+    /// Sends a datagram. Returns the number of copies in flight, or nil if the link is cut.
     @discardableResult
     package func sendDatagram(_ link: Link, byteCount: Int = 0, arrive: @escaping () -> Void) -> Int? {
         guard !isCut(link, .datagrams) else { return nil }
@@ -104,7 +104,7 @@ package final class VirtualNetwork {
     /// Removes all cuts and delays that faults have caused.
     package func heal() { (cuts, detours) = ([:], [:]) }
 
-    /// From now on each datagram arrives once.
+    /// Stops the loss, duplication and extra delay of datagrams.
     package func quieten() { (lossPerMille, doublingPerMille, stragglingPerMille) = (0, 0, 0) }
 
     /// Bytes in flight are lost unless the connection is `drained`.

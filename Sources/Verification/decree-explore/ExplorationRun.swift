@@ -2,7 +2,7 @@ import ArgumentParser
 import DecreeExplorer
 import Glibc
 
-/// One scenario, and how far it has come.
+/// Explores one scenario, and prints its progress.
 struct ExplorationRun {
     private let exploration: Exploration
     private let maxStates: Int
@@ -14,7 +14,7 @@ struct ExplorationRun {
         self.maxStates = maxStates
     }
 
-    /// Whether everything was tried.
+    /// Runs the exploration, and returns whether it was complete.
     func finish() throws -> Bool {
         let scenario = exploration.scenario
         print("\(scenario.name): \(scenario.summary)\n  \(scenario.allowance)")
@@ -32,7 +32,7 @@ struct ExplorationRun {
         return try Self.report(outcome, of: scenario.name)
     }
 
-    /// The same for a protocol between two logs.
+    /// Like `finish()`, for a protocol between two shards.
     static func finish(_ exploration: LogExploration, maxStates: Int) throws -> Bool {
         print("\(exploration.name): \(exploration.summary)")
         fflush(nil)

@@ -2,9 +2,9 @@ import DecreeExplorer
 import Glibc
 import Synchronization
 
-/// A failed invariant of the core ends the program: then too it has to say how things came to that.
+/// Prints the trace when a failed invariant of the core ends the program.
 enum TrapReport {
-    /// Where the exploration under way is; 0 where there is none.
+    /// The address of the running exploration, or 0 if there is none.
     private static let address = Atomic<UInt>(0)
 
     static func isRunning(_ exploration: Exploration) {
@@ -16,7 +16,7 @@ enum TrapReport {
     static func install() {
         for number in [SIGTRAP, SIGILL, SIGSEGV, SIGABRT] {
             signal(number) { number in
-                // Whatever goes wrong from here on ends the program at once.
+                // If the handler raises this signal again, the program ends immediately.
                 signal(number, SIG_DFL)
                 TrapReport.print()
                 _exit(1)
@@ -24,7 +24,7 @@ enum TrapReport {
         }
     }
 
-    /// The process is about to end: it matters more that this is said than that it is said safely.
+    /// Prints the trace. This is not async-signal-safe, which is acceptable because the process is about to end.
     private static func print() {
         guard let place = UnsafeRawPointer(bitPattern: address.load(ordering: .relaxed)) else { return }
         let exploration = Unmanaged<Exploration>.fromOpaque(place).takeUnretainedValue()

@@ -2,10 +2,10 @@ import DecreeCommands
 import DecreeRows
 import DecreeShardState
 
-/// One participant as of the end of its log.
+/// The state of one participant after it has applied its whole log.
 struct CommitShard: Hashable {
     static let key = Key("key".utf8)
-    /// All entries have this one, and sessions are not kept. Otherwise no two orders of events would lead to the same state.
+    /// The slot of every entry. Sessions are not kept either. Otherwise no two orders of events would lead to the same state.
     static let slot: UInt64 = 1
     private static let session = SessionID(node: 1, random: 1)
 

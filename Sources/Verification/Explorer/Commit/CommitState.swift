@@ -2,10 +2,10 @@ import DecreeCommands
 import DecreeRows
 import DecreeShardState
 
-/// Two shards with the real state machine, and two transactions that each append their number to a key in both. Every command that is on its way
-/// may be applied next. A coordinator may stop at any step, and a shard may begin a recovery at any time.
+/// Two shards with the real state machine, and two transactions that each append their number to a key in both. Any command in flight may
+/// be applied next. A coordinator may stop at any step, and a shard may begin a recovery at any time.
 struct CommitState: LogState {
-    /// Who waits for an answer: a transaction's coordinator, or the recovery of one of its parts.
+    /// The sender of a command, which waits for its answer: a transaction's coordinator, or a participant that recovers the transaction.
     struct Sender: Hashable {
         let id: TransactionID
         let recovering: String?
@@ -54,7 +54,7 @@ struct CommitState: LogState {
         for name in Self.names { network.insert(Message(command: command, shard: name, sender: sender)) }
     }
 
-    /// In an order that does not depend on hashing.
+    /// The possible events, in an order that does not depend on hashing.
     var events: [Event] {
         let senders: [Sender] = Self.ids.flatMap { id in Self.names.map { Sender(id: id, recovering: $0) } }
         let recoveries: [Sender] = senders.filter { recoveriesLeft > 0 && votes[$0] == nil && part(of: $0)?.isUndecided == true }

@@ -1,8 +1,8 @@
 import DecreeCommands
 import DecreeShardState
 
-/// One attempt to move the keys, in the steps of `KeySender`. It never learns of a later attempt unless a shard refuses it. So it stands for a
-/// deposed leader too, and for a command that arrives late.
+/// One attempt to move the keys, following the steps of `KeySender`. It never learns of a later attempt unless a shard refuses it. So it
+/// also models a deposed leader, and a command that arrives late.
 struct SplitDriver: Hashable {
     enum Step: Hashable {
         case begin, takeBack, clear, scan, read, handOver, open, remove, ended
@@ -10,14 +10,14 @@ struct SplitDriver: Hashable {
         case put(key: String, value: [UInt8]?)
     }
 
-    /// The slot of its `begin`, until the shard has told it its number.
+    /// The attempt's number. Until the shard has assigned one, this is the slot for its `begin`.
     private var attempt: UInt64
     private let isMerge: Bool
     private(set) var next = Step.begin
     /// Keys whose rows have to be copied. Nil before the scan.
     private var queue: Set<String>?
     private var isHandedOver = false
-    /// Its shard is lost. The command that it has sent to the receiver may still arrive.
+    /// Whether the source shard was lost. A command already sent to the receiver may still arrive.
     private var isLost = false
 
     static let receiver: UInt32 = 2

@@ -2,14 +2,15 @@ import DecreeCommands
 import DecreeRows
 import DecreeShardState
 
-/// One shard as of the end of its log. The state machine is the real one.
+/// The state of one shard after it has applied its whole log. It uses the real state machine.
 struct SplitShard: Hashable {
     private var rows = MemoryRows()
     private var transfers = KeyTransfers()
 
     private static let session = SessionID(node: 1, random: 1)
 
-    /// Sessions are not kept, and slots differ only where they number attempts. Otherwise no two orders of events would lead to the same state.
+    /// Applies a mutation. Sessions are not kept, and slots differ only where they number attempts. Otherwise no two orders of events would
+    /// lead to the same state.
     @discardableResult
     mutating func apply(_ mutation: Mutation, slot: UInt64 = 1) throws -> Outcome {
         var machine = StateMachine(transfers: transfers)

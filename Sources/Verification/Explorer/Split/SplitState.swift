@@ -5,9 +5,9 @@ import DecreeShardState
 struct SplitState: LogState {
     enum Event: CustomStringConvertible {
         case driver(Int, SplitDriver.Step)
-        /// Without a value, the write deletes the key.
+        /// A nil value deletes the key.
         case write(key: String, value: [UInt8]?, isToNew: Bool)
-        /// Of the shard that gets the keys of a merge.
+        /// Flushes the shard that receives the keys of a merge.
         case flush
         case loseFormer
 
@@ -30,14 +30,15 @@ struct SplitState: LogState {
     private var drivers: [SplitDriver]
     private var acknowledged: [String: [UInt8]] = [:]
     private var writesLeft: Int
-    /// A node asks the new shard only once the former one has refused a key. From then on, commands may reach either.
+    /// Whether commands may reach the new shard as well as the former one. A node asks the new shard only once the former one has refused a
+    /// key.
     private var isNewAsked = false
     private let isMerge: Bool
     private var isFlushed: Bool = false
-    /// The flush has come while the last attempt was under way.
+    /// Whether the flush came after the last attempt had begun.
     private var isSpoilt: Bool = false
     private var mayLoseFormer: Bool
-    /// No shard served these keys when the former one was lost. They are gone, unless a late `open` brings them.
+    /// The keys that no shard served when the former shard was lost. They are gone, unless a late `open` restores them.
     private var doubtful: Set<String> = []
 
     init(attempts: Int, writes: Int, isMerge: Bool = false, losesFormer: Bool = false) throws {
