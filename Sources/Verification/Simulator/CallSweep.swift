@@ -23,8 +23,8 @@ package struct CallSweep: Sendable {
         return options
     }
 
-    /// The disk calls of a run without faults, as far as they matter for `kind`: a power loss matters only in calls that change the disk,
-    /// and only a write can fail for lack of space.
+    /// The disk calls of a fault-free run that matter for `kind`: a power loss matters only in calls that change the disk, and only a write
+    /// can fail for lack of space.
     package func calls() -> [DiskCall] {
         var options = plain
         options.recordsCallsOfNode = node

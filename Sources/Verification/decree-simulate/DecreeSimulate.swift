@@ -59,7 +59,8 @@ struct DecreeSimulate: ParsableCommand {
         print("no violation")
     }
 
-    /// Every second round through the profiles has whole nodes. Even and odd seeds differ, so each profile has to get both.
+    /// Varies the options by seed: every second round through the profiles has whole nodes. Even and odd seeds differ, so each profile has
+    /// to get both.
     private func vary(_ options: inout SimulationOptions) {
         let count = UInt64(Profile.allCases.count)
         let round = options.seed / count
@@ -115,7 +116,7 @@ struct DecreeSimulate: ParsableCommand {
         throw ExitCode.failure
     }
 
-    /// The run that fails may end its process, so it runs in another one.
+    /// Shrinks a failing run. That run may crash its process, so it runs in a child process.
     private func shrinkFailure() throws {
         var options = seed.map { scope.options(seed: $0) }
         if options == nil {
@@ -132,7 +133,7 @@ struct DecreeSimulate: ParsableCommand {
         throw ExitCode.failure
     }
 
-    /// Parses the line with which a failed run says how to repeat it.
+    /// Parses the replay command that a failed run prints.
     private static func options(replaying line: String) throws -> SimulationOptions? {
         let command = try parse(SimulationOptions.arguments(in: String(line.dropFirst(TrapReport.replayPrefix.count))))
         return command.seed.map { command.scope.options(seed: $0) }

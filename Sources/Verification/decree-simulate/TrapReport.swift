@@ -34,7 +34,7 @@ enum TrapReport {
         }
     }
 
-    /// Not safe in a signal handler. But the process is about to end anyway, and the report matters more.
+    /// Prints the report. This is not async-signal-safe, which is acceptable because the process is about to end.
     private static func print() {
         for line in transcript.withLock({ $0.suffix(transcriptMax) }) { Swift.print(line) }
         fflush(nil)

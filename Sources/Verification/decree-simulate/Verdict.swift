@@ -14,7 +14,7 @@ struct Verdict {
     private static let mark = "verdict "
     private static let trap = "invariant violated: "
 
-    /// Runs one simulation and prints its events at once, since the run may end the process.
+    /// Runs one simulation and prints each event immediately, since the run may crash the process.
     static func tell(_ options: SimulationOptions) throws {
         let result = DecreeSimulate.run(options) { event in
             switch event {

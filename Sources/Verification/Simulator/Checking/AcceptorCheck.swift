@@ -27,7 +27,7 @@ struct AcceptorCheck {
     /// The promise whose parts are being sent, and the slots that each part has reported. Each part may be sent more than once.
     var promising: (ballot: Ballot, chosenUpTo: Slot, parts: UInt16)?
     var reported: [UInt16: [Slot]] = [:]
-    /// Up to here, everything that this process has acknowledged has been found durable.
+    /// The highest acknowledgement of this process that was verified to be durable.
     var found = Acknowledgement.none
 
     init(node: NodeID) { self.node = node }
@@ -78,10 +78,9 @@ struct AcceptorCheck {
         rows[Int(row.slot.rawValue) - 1] = row.entry
     }
 
-    /// Checks what a new process finds in its ledger. `state` is what the program has read from the ledger, `ledger` what the file
-    /// contains.
-    /// A damaged ledger may lack rows that the table holds. It may also lack rows that the program knows to be missing, so that a snapshot
-    /// has to bring them. Everything that the acceptor votes with has to be there.
+    /// Checks what a new process finds in its ledger. `state` is what the program read from the ledger, and `ledger` what the file
+    /// contains. A damaged ledger may lack rows that the table holds. It may also lack rows that the program knows to be missing, and will
+    /// get from a snapshot. All of the acceptor's votes must be there.
     mutating func recovered(
         _ state: LedgerState, appliedUpTo: Slot, _ ledger: LedgerContents, isDamaged: Bool, process: UInt64, _ votes: inout Votes
     ) -> String? {
@@ -98,7 +97,7 @@ struct AcceptorCheck {
         if let problem = lost(ledger, above: isDamaged ? max(appliedUpTo, state.compactedUpTo) : ledger.points.compactedUpTo, votes) {
             return problem
         }
-        // The last process may have ended after its ledger had adopted a snapshot, but before it was told.
+        // The last process may have ended after its ledger adopted a snapshot, but before that was reported.
         installed(ledger.points.compactedUpTo)
         // A crash may leave a write on the disk that was never reported as synced. From here on that write counts as durable.
         promise = state.promise

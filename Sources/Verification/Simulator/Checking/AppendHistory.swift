@@ -1,12 +1,13 @@
 import DecreePaxos
 
-/// Transactions that append unique tags to lists, and read whole lists. The final lists give the order of all appends, so each dependency between
-/// two transactions is known (Kingsbury and Alvaro, *Elle*). The history is strictly serializable exactly if they form no cycle with real time.
+/// Transactions that append unique tags to lists, and read whole lists. The final lists give the order of all appends, so each dependency
+/// between two transactions is known (Kingsbury and Alvaro, *Elle*). The history is strictly serializable if and only if the dependencies
+/// and the real-time order form no cycle.
 struct AppendHistory {
     struct Transaction {
         let tag: String
         let appended: [String]
-        /// By key.
+        /// The lists that it read, by key.
         var read: [String: [String]] = [:]
         let response: Response
     }
@@ -17,7 +18,7 @@ struct AppendHistory {
 
     mutating func add(_ transaction: Transaction) { all.append(transaction) }
 
-    /// Nil if the history is strictly serializable.
+    /// Checks the history against the final `lists`. Returns nil if it is strictly serializable.
     func problem(with lists: [String: [String]]) -> String? {
         let present = Set<String>(lists.values.joined())
         let happened: [Transaction] = all.filter { $0.response.isDone || present.contains($0.tag) }
@@ -46,7 +47,7 @@ struct AppendHistory {
         return left.isEmpty ? nil : "serializability: no order fits \(left.joined(separator: ", ")) and what follows them"
     }
 
-    /// Those that a topological sort leaves over.
+    /// The nodes that a topological sort can't order, because they are in a cycle or follow one.
     private static func unordered(_ successors: [[Int]]) -> [Int] {
         var waitCounts: [Int] = Array(repeating: 0, count: successors.count)
         for later in successors.joined() { waitCounts[later] += 1 }

@@ -6,18 +6,18 @@ import DecreeShardState
 import DecreeSharding
 import DecreeStorage
 
-/// Judges a backup by the whole history of the logs, which `decree backup` does not have. It shares no rule with `BackupCut`.
+/// Checks a backup against the whole history of the logs, which `decree backup` does not have. It is independent of `BackupCut`.
 struct BackupCheck {
     struct Copy {
         let name: String
-        /// The file has the shard's log up to here, and then these entries.
+        /// The file has the shard's log up to `cut`, followed by the entries in `added`.
         let cut: Slot
         let added: [SlottedEntry]
 
         var slot: Slot { added.last?.slot ?? cut }
     }
 
-    /// What the entries of one file have done since slot 1.
+    /// The result of replaying one file's entries from slot 1.
     private struct History {
         var table = ReferenceTable()
         var prepared: [TransactionID: OpenTransaction] = [:]
@@ -26,7 +26,7 @@ struct BackupCheck {
 
     private let simulation: Simulation
     private let copies: [Copy]
-    /// By the ordinal of a group: what was applied somewhere when the backup began.
+    /// By group ordinal: the last slot that any replica had applied when the backup began.
     private let chosenBefore: [Slot]
 
     init(_ simulation: Simulation, _ copies: [Copy], chosenBefore: [Slot]) {
@@ -35,7 +35,7 @@ struct BackupCheck {
         self.chosenBefore = chosenBefore
     }
 
-    /// A backup may get an entry before any table has applied it.
+    /// Whether every log is known up to its cut. A backup may get an entry before any table has applied it.
     var hasLogs: Bool { copies.allSatisfy { simulation.chosen[ordinal($0.name)].lastSlot >= $0.cut } }
 
     func problem(_ environment: StorageEnvironment, path: (_ shard: String) -> String) throws -> String? {
@@ -55,7 +55,7 @@ struct BackupCheck {
             }
             histories[name] = history
         }
-        // A participant may have been merged and removed since. Its keys have left it behind all of its decisions.
+        // A participant may have been merged and removed since. Its keys moved away only after all of its decisions.
         let participants = Set<String>(histories.values.flatMap { $0.prepared.values.flatMap { $0.participants.map(\.shard) } })
         for name in participants.subtracting(histories.keys) {
             histories[name] = try history(of: name, through: simulation.chosen[ordinal(name)].lastSlot, [])
@@ -64,7 +64,7 @@ struct BackupCheck {
         return copies.lazy.compactMap { problem(in: $0.name, histories) }.first
     }
 
-    /// Each key of the cluster has to come from exactly one file, and that one must not lack a write which an earlier holder of the key has.
+    /// Checks that each key comes from exactly one file, and that this file lacks no write that an earlier owner of the key has.
     func problem(ofKeys ranges: [String: [KeyBounds]], of cluster: ClusterDescription) throws -> String? {
         var transfers: [String: KeyTransfers] = [:]
         for copy in copies { transfers[copy.name] = try history(of: copy.name, through: copy.cut, []).table.machine.transfers }
@@ -74,7 +74,7 @@ struct BackupCheck {
                 name in
                 transfers[name].flatMap { $0.incoming == nil ? nil : (name, $0) }
             }
-            // Below the level of ranges, no keys move.
+            // No keys move below the feature level that has key ranges.
             guard way.first?.transfers.hasReceived(KeyBounds(stretch.keys)) == true else { continue }
             let holders: [String] = way.map(\.name).filter { ranges[$0]?.contains { $0.contains(key) } ?? false }
             let last: String? = way.last { $0.transfers.hasReceived(KeyBounds(stretch.keys)) }?.name
@@ -90,7 +90,7 @@ struct BackupCheck {
             let committed: [String] = all.filter { histories[$0]?.committed.contains(id) ?? false }
             guard committed.count < all.count else { continue }
             if !committed.isEmpty { return "backups: transaction \(id) of \(all) is only in \(committed)" }
-            // Its client may have been answered then.
+            // If all participants had prepared it before the backup, its client may already have been answered.
             let wasPrepared: Bool = all.allSatisfy { name in
                 histories[name]?.prepared[id].map { Slot($0.slot) <= chosenBefore[ordinal(name)] } ?? false
             }

@@ -10,7 +10,7 @@ final class FileCheck {
     private static let logHeaderBytes = 32
     /// Pages for the schema, the first page of each table, and pages that are free for a while.
     private static let basePages = 40
-    /// The most bytes that any piece of work has written to write-ahead logs, so no commit was larger.
+    /// The most bytes that any work item has written to write-ahead logs. No commit was larger.
     private var commitBytesMax = 0
     private var foundBytes = 0
     private var most = Content()
@@ -47,12 +47,12 @@ final class FileCheck {
     /// nothing on disk says how much of it the last process had copied to the database.
     func processStarted() { foundBytes = disk.byteCount(of: path + "-wal") }
 
-    /// The log grows as long as the reader stays, until writes stop at `framesMax`. It keeps that size for a while.
+    /// Allows for a long reader. The log grows while the reader is open, until writes stop at `framesMax`, and keeps that size for a while.
     func readerOpened(framesMax: Int) { foundBytes = max(foundBytes, Self.logHeaderBytes + framesMax * Self.frameBytes) }
 
-    /// Checks the log's size after a piece of work; `bytesBefore` is what had been written to logs before it. A checkpoint is due once the
-    /// log has `checkpointFrames` frames, and the first commit after it starts the log from the beginning. If that commit is itself large,
-    /// one more may follow before the next checkpoint.
+    /// Checks the log's size after a work item. `bytesBefore` is what had been written to logs before it. A checkpoint is due once the log
+    /// has `checkpointFrames` frames, and the first commit after it starts the log from the beginning. If that commit is itself large, one
+    /// more may follow before the next checkpoint.
     func logProblem(since bytesBefore: Int) -> String? {
         commitBytesMax = max(commitBytesMax, disk.counters.writeAheadLog.bytesWritten - bytesBefore)
         let size = disk.byteCount(of: path + "-wal")

@@ -7,7 +7,7 @@ struct LeadershipCheck {
 
     mutating func recordElection(ofShard ordinal: Int, at now: Instant) { elections.append((ordinal, now)) }
 
-    /// - Parameter countMax: how many elections each group may have held since `start`.
+    /// Checks that no group held more than `countMax` elections since `start`, and that no node's election limiter is stuck.
     func problem(since start: Instant, allowing countMax: Int, _ simulation: Simulation) -> String? {
         let recent: [Int] = elections.filter { $0.at >= start }.map(\.ordinal)
         if let ordinal = recent.first(where: { ordinal in recent.count { $0 == ordinal } > countMax }) {

@@ -2,13 +2,13 @@ import DecreePaxos
 import DecreeVirtualWorld
 
 /// Checks one shard's leases with knowledge that no replica has: what every clock shows at any true time. It checks what a granter may
-/// promise, and when a holder may rely on its lease. A broken lease shows up here at once, whereas a stale read needs much else to go
+/// promise, and when a holder may rely on its lease. A broken lease shows up here immediately, whereas a stale read needs much else to go
 /// wrong.
 struct LeaseCheck {
     /// A granter's newest grant. It promises no other ballot until the holder's clock reaches `endsAt`.
     private struct Grant {
         let ballot: Ballot
-        /// On the holder's clock, which here continues over restarts of its machine.
+        /// The grant's end on the holder's clock, which here continues across restarts of its machine.
         let endsAt: Int64
         let granter: Voter
     }
@@ -50,7 +50,7 @@ struct LeaseCheck {
         asked[node] = min(message.lease, lease)
     }
 
-    /// The promise is in force from here on, but no message tells of it before it is synced.
+    /// Records the write of a promise. It is in force from here on, but is not sent before it is synced.
     mutating func writes(_ promise: Ballot, at node: NodeID, _ now: Instant) {
         // An earlier process may have begun to write the same promise and ended before it sent it.
         if broken[node]?.promise == promise { broken[node] = nil }
@@ -79,7 +79,7 @@ struct LeaseCheck {
         }
     }
 
-    /// A node has answered a heartbeat of another one for this group. That renews the last grant, if that node has got it.
+    /// Records that `node` answered a node heartbeat from `holder` for this group. That renews its last grant, if `holder` has that grant.
     mutating func renews(at node: NodeID, for holder: NodeID, askedAt: Instant) {
         guard let known = grants[node], known.ballot.node == holder else { return }
         let endsAt = max(known.endsAt, machineBegun[known.ballot, default: 0] + (askedAt + lease).nanoseconds)
@@ -114,7 +114,7 @@ struct LeaseCheck {
         // After a release the successor waits for the holders.
         guard !releasedBallots.contains(ballot), let configuration else { return nil }
         if let promise = sentPromises[ballot.node], promise > ballot { return "\(holds), whose leader has promised \(promise)" }
-        // Granters allow for the slowest clock, and the holder's may be that much slower than the leader's.
+        // Granters allow for the slowest clock, and the holder's clock may be that much slower than the leader's.
         let moment: Instant = now - (Settings().grantSpan(for: lease) - lease)
         let others: Int = granters(of: ballot, configuration, at: moment).count { $0 != node }
         return others + 2 >= configuration.majority ? nil : "\(holds), and only \(others) others grant its leader a lease"

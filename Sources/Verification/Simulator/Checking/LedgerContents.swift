@@ -6,7 +6,7 @@ import DecreeSQLite
 struct LedgerContents {
     let chosenUpTo: Slot
     let points: LedgerPoints
-    /// In ascending order; only the rows whose checksum is right.
+    /// The rows with a valid checksum, in slot order.
     let log: [SlottedEntry]
     /// The number of segments that have a position, and the number of free positions that still contain rows.
     let usedPositions: Int
@@ -43,7 +43,7 @@ struct LedgerContents {
             ? "bounds: rows lie in \(stalePositions) free positions of the log, and \(usedPositions) are used" : nil
     }
 
-    /// Every slot up to the chosen index has a row, with the value that every other replica applied there.
+    /// Checks that every slot up to the chosen index has a row, with the value that every other replica applied there.
     func problems(_ chosen: inout ChosenLog, of node: NodeID, mayHaveGaps: Bool) -> [String] {
         var expected = points.compactedUpTo.next
         for row in log where row.slot >= expected && row.slot <= chosenUpTo {

@@ -15,13 +15,13 @@ struct LoadCheck {
         entryBytesMax = limits.gateway == SimulationLimits().gateway ? 16 << 10 : limits.messageBytesMax
     }
 
-    /// Holds at the end of each event loop iteration.
+    /// Checks the bounds, which must hold at the end of each event loop iteration.
     func problem(_ load: ShardQueueLengths) -> String? {
         var problem: String?
         func bound(_ name: StaticString, _ number: Int, _ max: Int) {
             if number > max { problem = "bounds: \(name): \(number), and \(max) is the most" }
         }
-        // Besides those of clients there are the leader's own, about keys that expire: one before each at most, and a few with keys.
+        // The leader adds its own proposals for key expiry: at most one before each client's proposal, and a few that name keys.
         bound("proposals", load.queuedProposals, 2 * shard.queuedProposalsMax + 10)
         bound("bytes of proposals", load.queuedProposalBytes, shard.queuedProposalBytesMax + 1 << 20)
         bound("reads", load.readsWaitingAtReplica, shard.readsWaitingAtReplicaMax)
@@ -41,15 +41,15 @@ struct LoadCheck {
         bound("slots proposed and not chosen", group.unchosen, limits.alpha)
         bound("runs out of order", group.earlyRuns, limits.alpha)
         bound("bytes out of order", group.earlyBytes, limits.flightBytesMax)
-        // A leader stops at the bound, and may have to recover as much again. A replica whose table lags accepts twice as much. What one
-        // leader has left open stays in memory beside what the next leaders send.
+        // A leader stops at the bound, and may have to recover the same amount again. A replica whose table lags accepts twice as much. One
+        // leader's open slots stay in memory alongside what the next leaders send.
         bound("bytes of the log in memory", group.logBytes, 6 * limits.heldBytesMax + limits.flightBytesMax + message)
         // The last message may exceed the bound.
         bound("bytes on the way to a peer", group.flightBytes, limits.flightBytesMax + message)
         return problem
     }
 
-    /// Once everything is answered and every node has caught up, the queues are empty. Anything left was forgotten, and would pile up.
+    /// Checks that the queues are empty, as they must be once everything is answered and every node has caught up. Anything left is a leak.
     func remainder(_ load: ShardQueueLengths) -> String? {
         let group = load.paxosQueueLengths
         let left = [

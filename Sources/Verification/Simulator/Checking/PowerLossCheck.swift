@@ -6,11 +6,11 @@ import DecreeSQLite
 /// compaction up to slot *s*, a power loss at that very moment has to leave a table at *s* or above, either the one that the ledger then
 /// names or a snapshot. The check tries this on a copy of the disk.
 struct PowerLossCheck {
-    /// The ledger's values when this check last read them. Set them if a process starts without the table for which the ledger was compacted:
-    /// that table was damaged, and there is nothing new to check.
+    /// The ledger's values when this check last read them. Set them if a process starts without the table for which the ledger was
+    /// compacted: that table was damaged, and there is nothing new to check.
     var points = LedgerPoints()
 
-    /// Runs after each piece of work on the ledger. It draws from `random` only if the ledger's values have changed.
+    /// Runs after each work item of the ledger. It draws from `random` only if the ledger's values have changed.
     mutating func problem(_ simulation: Simulation, _ ordinal: Int, _ disk: SimulatedDisk, vfs: String, random: () -> UInt64) throws
         -> String?
     {
@@ -18,7 +18,7 @@ struct PowerLossCheck {
         guard ledger != points else { return nil }
         points = ledger
         guard points.compactedUpTo > .none else { return nil }
-        // A process that finds its table to be wrong gives it up, and ends. The next one makes the table that the ledger names.
+        // A process that finds its table wrong discards it, and ends. The next process creates the table that the ledger names.
         let path = simulation.tablePath(ofShard: ordinal, generation: points.tableGeneration)
         guard (try? Connection(path: path, access: .readOnly, busyTimeout: 0, vfs: vfs)) != nil else { return nil }
         return try Self.problemWithoutPower(simulation, ordinal, disk, seed: random())

@@ -6,9 +6,9 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// The checks at the end of every run. What has to hold all the time is checked where it happens.
+/// The checks at the end of every run. Invariants that must always hold are checked where their events happen.
 extension Simulation {
-    /// How much too slow a node's clock may have been in this run.
+    /// The largest fraction by which a node's clock may have been slow in this run.
     var clockErrorPerMille: Int64 { clocksKeptBoundSince == .zero ? 20 : 310 }
 
     func check(beforeEach prepare: (_ ordinal: Int) -> Void) {
@@ -43,7 +43,7 @@ extension Simulation {
         checkLevels()
     }
 
-    /// Every TTL has run out since the last write, unless the group's time was once ahead.
+    /// Checks that no key with a TTL is left. Every TTL has run out since the last write, unless the group's clock was ahead at some point.
     private func expiryProblems(ofShard ordinal: Int) -> [String] {
         guard !options.changesMembers && !options.isWholeNode || clocksAreRightUntil == .distantFuture else { return [] }
         guard !isRemoved(ordinal), let table = try? chosen[ordinal].reference(through: chosen[ordinal].lastSlot) else { return [] }
@@ -51,8 +51,8 @@ extension Simulation {
         return left.isEmpty ? [] : ["expiry: \(left.joined(separator: ", ")) has not been deleted"]
     }
 
-    /// While a node still runs a former release, no entry may raise the feature level beyond it, because that node could not apply what follows.
-    /// A whole node without a replica applies nothing of the shard.
+    /// While a node still runs a former release, no entry may raise the feature level beyond it, because that node could not apply what
+    /// follows. A whole node without a replica applies nothing of the shard.
     func levelProblem(_ entries: [SlottedEntry], shard ordinal: Int) -> String? {
         guard let old = nodes.first(where: { !$0.isUpgraded && (!options.isWholeNode || isMember($0, shard: ordinal)) }) else { return nil }
         for row in entries {
@@ -64,7 +64,7 @@ extension Simulation {
         return nil
     }
 
-    /// An entry that no message can carry would stop its shard.
+    /// Checks that each entry fits into a message. A larger one would stall its shard.
     func sizeProblem(_ entries: [SlottedEntry]) -> String? {
         for row in entries {
             guard case .command(let bytes) = row.entry.content, bytes.count > limits.messageBytesMax else { continue }
@@ -73,8 +73,8 @@ extension Simulation {
         return nil
     }
 
-    /// A node without a table learns of an outcome only by a message. While replicas move, a node may lose its table after the leader has looked.
-    /// Below feature level 3 answers have no limit.
+    /// Checks that an outcome fits into a message, which is the only way for a node without a table to learn it. Skipped while replicas
+    /// move, since a node may lose its table after the leader has checked, and below feature level 3, where answers have no limit.
     func sizeProblem(_ message: ServiceMessage, to receiver: NodeID, shard ordinal: Int) -> String? {
         guard case .outcome(_, _, let outcome) = message, plan?.hasMoves == false, formerLevel == nil,
             outcome.byteCount > limits.messageBytesMax,

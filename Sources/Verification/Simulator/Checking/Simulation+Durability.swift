@@ -4,7 +4,7 @@ import DecreeSharding
 
 /// Checks, at the moment of each acknowledgement, that the write is durable.
 extension Simulation {
-    /// The write has taken effect in a slot that is by now on the disks of a majority.
+    /// Checks that the write took effect in a slot that is now on the disks of a majority.
     func checkIsDurable(_ call: ClientCall) {
         guard !call.isLocal, let name = call.effectName, let ordinal = cluster.ordinal(owning: [UInt8](call.key.utf8)) else { return }
         acknowledged[name, default: 0] += 1
@@ -24,7 +24,7 @@ extension Simulation {
     private func isDurable(_ slot: Slot, ofShard ordinal: Int) -> Bool {
         guard let entry = chosen[ordinal].entries[Int(slot.rawValue) - 1] else { return false }
         let row = SlottedEntry(slot: slot, entry: entry)
-        // What a lost ledger held is unknown, so it counts as a holder.
+        // The contents of a lost ledger are unknown, so it counts as having the entry.
         let holders = nodes.count { $0.acceptors[ordinal].holds(row) || $0.damage?.lost.contains(ordinal) ?? false }
         return votes[ordinal].isChosen(row) && votes[ordinal].isQuorum(holders, at: slot)
     }

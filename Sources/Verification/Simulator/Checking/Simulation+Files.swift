@@ -41,7 +41,7 @@ extension Simulation {
     /// Checks every table at intervals, as of its last commit.
     func watchTables() {
         after(Self.tableCheckInterval) { [unowned self] in
-            // This check reads without sums. A table with bad pages has to be right again at the end.
+            // This check reads without verifying page checksums, so it skips tables with bad pages. Those must be correct again at the end.
             for process in nodes.compactMap(\.process) where !process.node.disk.isHalted && process.node.damage?.hasBadPages != true {
                 process.replicas.forEach(checkFiles)
             }
@@ -93,8 +93,8 @@ extension Simulation {
         return []
     }
 
-    /// Rows that a table's last commit has made unnecessary are gone after a few checks. A file that can't be read counts as tidy here; the
-    /// other checks report it.
+    /// Whether the ledgers have dropped the rows that their tables' last commits made unnecessary. That takes a few checks. An unreadable
+    /// file counts as tidy here; the other checks report it.
     var areLogsTidy: Bool {
         nodes.filter { !$0.isOut }.flatMap { $0.process?.replicas ?? [] }.allSatisfy { shard in
             peek(at: shard.node) { try? LedgerContents(path: shard.ledgerPath, vfs: shard.process.vfs.name) }?.staleRowsProblem == nil
@@ -129,8 +129,8 @@ extension Simulation {
             ledger.problems(&chosen[ordinal], of: node.id, mayHaveGaps: node.damage?.isOfLedger ?? false).forEach(shard.check)
             shard.check(ledger.staleRowsProblem)
             checkFiles(of: shard)
-            // Replicas compare their hashes at each of these slots. The leader sends the result at most once a second, or at once if a hash
-            // differs.
+            // Replicas compare their hashes every `TableHashCheck.every` slots. The leader sends the result at most once a second, or
+            // immediately if a hash differs.
             if let since = node.damage?.wrongRows[ordinal], Int(end.rawValue) - since > 4 * Int(TableHashCheck.every) {
                 shard.check("tables: one is wrong since slot \(since), and at slot \(end) no replica has noticed")
             }

@@ -45,7 +45,7 @@ extension Simulation {
         }
     }
 
-    /// Checks a message by which a leader lets followers show slots, or tells them how fresh they are.
+    /// Checks a message by which a leader lets followers apply slots early, or tells them how fresh they are.
     func horizonProblem(_ message: Message, of server: ShardServer, shard ordinal: Int) -> String? {
         switch message {
         case .mark(let mark):
@@ -77,7 +77,7 @@ extension Simulation {
         fail("\(problem) (\(cluster.shards[ordinal].name))")
     }
 
-    /// A replica takes the slot `shown` for chosen.
+    /// Checks a replica that holds a lease. `shown` is the highest slot that any replica considers chosen.
     private func leaseProblem(_ ordinal: Int, _ settings: ShardServer.Settings, _ report: ShardReport, shown: Slot) -> String? {
         if settings.cluster.reads == .quorum { return "leases: one is held, where reads ask a quorum" }
         if report.holdsReadLease, report.incarnation.isWitness { return "witnesses: \(settings.localNode) holds a read lease" }

@@ -102,7 +102,7 @@ struct TableContents {
         return content
     }
 
-    /// `reference` is the table that results from the log up to the same slot.
+    /// Compares the table with `reference`, the table that results from the log up to the same slot.
     func problems(_ reference: ReferenceTable) -> [String] {
         var problems: [String] = []
         let expected = reference.rows.rows.map {

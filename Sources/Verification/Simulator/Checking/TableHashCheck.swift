@@ -5,10 +5,10 @@ import DecreeRows
 import DecreeShardState
 import DecreeStorage
 
-/// Compares the table hashes that one shard's replicas report with those of a table in memory that results from the log. At equal slots all
-/// hashes are equal, over all restarts.
+/// Compares the table hashes that one shard's replicas report with those of an in-memory table built from the log. All hashes of a slot
+/// must be equal, across all restarts.
 struct TableHashCheck {
-    /// Smaller than in production, since runs are short.
+    /// The number of slots between hashes. It is smaller than in production, since runs are short.
     static let every: UInt64 = 16
 
     private var reference = ReferenceTable()

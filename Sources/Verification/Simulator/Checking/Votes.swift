@@ -8,9 +8,8 @@ struct Voter: Hashable {
 }
 
 /// What acceptors have made durable, slot by slot. A value that a majority has accepted at one ballot is chosen (Paxos Made Simple, §2.2),
-/// whether any replica knows it or not. No higher ballot may propose another value, and no replica may take any other value for chosen.
-/// The configuration that governs a slot says who counts: voters of the named incarnation. Other incarnations of a node do not count, and
-/// neither do learners.
+/// whether any replica knows it or not. No higher ballot may propose another value, and no replica may consider another value chosen. Only
+/// the voters of the configuration that governs a slot count, in the incarnations that it names. Other incarnations and learners do not.
 struct Votes {
     private struct Proposal {
         let entry: Entry
@@ -36,7 +35,7 @@ struct Votes {
 
     init(alpha: Int) { self.alpha = alpha }
 
-    /// A new group begins behind `origin`, with what the former one had chosen up to there.
+    /// Starts a restored group, whose log is what the former group chose up to `cut`, followed by `added`.
     mutating func restore(at cut: Slot, adding added: [Entry]) {
         slots = (slots.prefix(Int(cut.rawValue)).map(\.chosen) + added).map { SlotVotes(chosen: $0) }
         (configurations, promisers, chosenUpTo) = ([], [:], cut.advanced(by: added.count))
@@ -50,7 +49,7 @@ struct Votes {
 
     // MARK: Configurations
 
-    /// Every replica has to be bootstrapped with the same first members.
+    /// Checks that every replica is bootstrapped with the same initial members.
     mutating func isBootstrapped(with members: [Configuration.Member]) -> String? {
         guard let genesis = configurations.first?.configuration else {
             configurations = [ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: members))]
@@ -96,7 +95,8 @@ struct Votes {
         promisers[ballot] = (known.voters, max(known.from, slot))
     }
 
-    /// The leader knows the values up to `known`. It may have fetched some since its last `prepare`, and needs no promise for those.
+    /// Checks that a new leader has promises from a quorum. It knows the values up to `known`. It may have fetched some since its last
+    /// `prepare`, and needs no promise for those.
     func leads(_ ballot: Ballot, knowing known: Slot) -> String? {
         guard let (voters, askedFrom) = promisers[ballot] else {
             // The only voter has no peer to ask.
@@ -111,7 +111,7 @@ struct Votes {
         return nil
     }
 
-    /// All configurations that govern a slot from here on, as far as a candidate can know that has everything below `slot`.
+    /// The configurations that govern `slot` or a later one, as known to a candidate that has every entry below `slot`.
     private func open(from slot: Slot) -> [Configuration] {
         let known = configurations.filter { $0.slot < slot }
         let first = known.lastIndex { $0.slot == .none || $0.slot.advanced(by: alpha) <= slot } ?? 0

@@ -5,7 +5,8 @@ import DecreeRESP
 import DecreeRows
 import DecreeShardState
 
-/// Commands for one value that is an element of a collection. Beside it are others, so that the collection has more than one.
+/// Maps the commands of the key model to a value that is stored in a collection. Other elements are added, so that the collection has more
+/// than one.
 extension KeyCommand {
 
     private static let name: String = "the one"
@@ -25,7 +26,7 @@ extension KeyCommand {
         }
     }
 
-    /// What the same command answers for a string.
+    /// Converts the outcome to what the same command would answer for a string.
     func outcome(_ outcome: Outcome, of kind: Collection.Kind) -> Outcome {
         switch (self, outcome) {
         case (.get, .values(let values)) where kind == .list: .value(values.isEmpty ? nil : values.flatMap { $0 ?? [] })

@@ -5,7 +5,7 @@ import DecreeRouting
 import DecreeRows
 import DecreeShardState
 
-/// A list from which each job is taken once: by blocked clients, as with `BLPOP`.
+/// A list from which blocked clients take jobs, as with `BLPOP`. Each job must be taken once.
 final class JobQueue {
     private enum Fate { case open, there, refused }
 
@@ -62,7 +62,7 @@ final class JobQueue {
         return true
     }
 
-    /// Each job has been taken once, or is still there. One that is missing was taken by a client that got no answer.
+    /// Checks that each job was taken once or is still in the list. A job may be missing only if a client that got no answer took it.
     func problems(_ table: ReferenceTable?) -> [String] {
         guard let table, case .query(let range) = Command("LRANGE", key, "0", "-1"), case .values(let left)? = try? table.answer(range)
         else {

@@ -6,8 +6,8 @@ import DecreeReplica
 import DecreeRouting
 import DecreeSharding
 
-/// One `SCAN` through all shards, page by page, at one node. It has to return each key once that existed before its start and is never
-/// deleted. Keys come in the order of their shards. A key that moves to another shard may come twice.
+/// One `SCAN` through all shards, page by page, at one node. A key that existed before its start and is never deleted must be returned
+/// once. Keys come in the order of their shards. A key that moves to another shard may come twice.
 final class Scan {
     private unowned let simulation: Simulation
     private let node: SimulatedNode

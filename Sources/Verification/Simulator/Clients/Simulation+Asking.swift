@@ -16,7 +16,7 @@ struct ClientRequest {
     let key: String
     var isPair = false
     var isLocal = false
-    /// How long the value is to live, in milliseconds.
+    /// The value's TTL, in milliseconds.
     var timeToLive: Int64?
     /// The value is written by a transaction, if the key has not changed since it was watched.
     var watched: WatchedKey?
@@ -52,7 +52,7 @@ struct ClientRequest {
         }
     }
 
-    /// A transaction that finds a changed key is refused, and has not happened.
+    /// Converts the service's reply to one that the checker understands. A transaction that finds a changed key counts as refused.
     func reply(_ reply: ServiceReply) -> ServiceReply {
         if let collection, case .outcome(let outcome) = reply { return .outcome(input.outcome(outcome, of: collection)) }
         if isProcedure, case .outcome(.value(let text?)) = reply, let number = Int64(String(decoding: text, as: UTF8.self)) {
@@ -98,13 +98,13 @@ extension Simulation {
         let isStale = process.router == nil
         let number = calls.count
         append(request.input, request.key, isLocal: request.isLocal, at: node, process)
-        // Wall clocks differ by up to a tenth of a second, and by some hundredths of the time since they were set. Another leader may take another one's
-        // time, and be a round trip ahead.
+        // Wall clocks differ by up to 100 ms, plus a few percent of the time since they were set. A new leader may use another node's time,
+        // and be a round trip ahead.
         calls[number].lifetime = request.timeToLive.map { .milliseconds(max(0, $0 * 95 / 100 - 300)) }
         note("\(node.id) ← #\(number) \(request.input) \(request.key)\(request.isLocal ? " locally" : "")")
         process.perform { [unowned process, unowned self] in
             router.execute(request.serviceRequest) { answer in
-                // A replica that lags at the first feature level knows of no transfers, so its node can't find the keys either.
+                // A replica that is still at the first feature level knows of no transfers, so its node can't find the keys either.
                 let isBehind = isStale || process.shards.contains { $0.openServer?.featureLevel == FeatureLevel.v1.rawValue }
                 let isElsewhere = isBehind && answer == .outcome(.failed(.keysElsewhere))
                 if isElsewhere { self.count("refused for a stale map") }
@@ -128,7 +128,7 @@ extension Simulation {
                 guard case .outcome(.transaction(let outcomes?)) = reply, outcomes.count == 2, case .integers(let slots) = outcomes[0],
                     case .value(let value) = outcomes[1], let slot = slots.first
                 else { return self.after(.milliseconds(50)) { then(WatchedKey(key: name, modifiedSlot: 0), nil) } }
-                // The client gets the reply only later, and not within the node's own work.
+                // The client gets the reply later, outside the node's event loop.
                 self.after(.milliseconds(1)) {
                     then(WatchedKey(key: name, modifiedSlot: UInt64(slot ?? 0)), value.map { String(decoding: $0, as: UTF8.self) })
                 }

@@ -15,9 +15,10 @@ final class Workload {
         case get, set, setIfAbsent, setIfEqual, delete, increment, readCounter, append, readText, setPair, readPair
         case setForTime, readExpiring, transaction, procedure, readFromProcedures
         case readSeveral, existSeveral, deleteSeveral, setSeveral
-        /// These have schedules of their own: many writes at once, a scan through all keys, and a read of the node's own table.
+        /// These have their own schedules. A burst is many pipelined writes, a scan goes through all keys, and a local read uses the node's
+        /// own table.
         case burst, scan, localRead, library, collection, queue
-        /// A read at another node, right after an answer.
+        /// A read at another node, right after a command is answered.
         case readElsewhere
 
         static let single = allCases.filter { ![.burst, .scan, .localRead, .library, .collection, .queue, .readElsewhere].contains($0) }
@@ -99,7 +100,7 @@ final class Workload {
 
     private func isWanted(_ kind: Kind) -> Bool { !simulation.options.omissions.commands.contains(kind.rawValue) }
 
-    /// Prolongs a wait that would end in a lull, in which no client writes.
+    /// Extends a wait that would end in a lull, a period in which no client writes.
     private func outsideOfLulls(_ wait: TimeSpan) -> TimeSpan {
         guard simulation.options.hasLulls else { return wait }
         let phase = TimeSpan(nanoseconds: (simulation.now + wait).nanoseconds % Self.lullPeriod.nanoseconds)
@@ -146,7 +147,8 @@ final class Workload {
         if let number { watch(number, at: node) { [self] in failOver(client, with: request) } } else { failOver(client) }
     }
 
-    /// Another replica lacks what an answer has shown only for a moment, which other reads seldom hit.
+    /// Sometimes reads the same key at another node right after an answer. Another replica lags behind that answer only for a moment, which
+    /// other reads seldom hit.
     private func readElsewhere(after request: ClientRequest, _ client: Client, at node: SimulatedNode) {
         guard simulation.options.aimsAtDistance, isWanted(.readElsewhere), client.random.isTrue(perMille: 400) else { return }
         let other: SimulatedNode = client.random.pick(simulation.nodes.filter { $0 !== node })
@@ -155,11 +157,12 @@ final class Workload {
         }
     }
 
-    /// Adds one to a number that only transactions write: reads it, and sets the next one if no other client has written meanwhile.
+    /// Increments a number that only transactions write: watches and reads it, then sets the next number unless another client wrote
+    /// meanwhile.
     private func askForTransaction(_ client: Client, at node: SimulatedNode) {
         let key = "\(anyShard(client)):w0"
         var isAnswered = false
-        // The process may end before.
+        // The process may end before it answers.
         simulation.after(simulation.cluster.settings.requestTimeout * 2) { [self] in if !isAnswered { failOver(client) } }
         let isSent = simulation.watch(key, at: node) { [self] watched, value in
             guard !isAnswered else { return }
@@ -181,7 +184,7 @@ final class Workload {
         if let number { watch(number, at: node) { [self] in failOver(client) } } else { failOver(client) }
     }
 
-    /// The command may have taken effect. Some clients send it again.
+    /// Fails over after an indeterminate answer. The command may have taken effect, but in some runs clients send it again.
     private func failOver(_ client: Client, with request: ClientRequest) {
         guard request.canBeRepeated, asksAgain else { return failOver(client) }
         simulation.after(client.random.milliseconds(thinkTime)) { [self] in
@@ -191,7 +194,7 @@ final class Workload {
 
     private func failOver(_ client: Client) { scheduleNext(client, at: client.random.pick(simulation.nodes)) }
 
-    /// Once the node's process has ended, the client continues at another node.
+    /// Calls `then` if the node's process ends before the call is answered, so that the client can continue at another node.
     private func watch(_ number: Int, at node: SimulatedNode, _ then: @escaping () -> Void) {
         let process = node.process?.number
         simulation.after(.milliseconds(300)) { [self] in
@@ -207,7 +210,7 @@ final class Workload {
         simulation.letter(ofShard: client.random.below(simulation.cluster.shards.count))
     }
 
-    /// Nil if the command is for keys of one shard, or if the cluster has only one.
+    /// A request for keys of several shards. Nil if `kind` is a single-shard command, or if the cluster has only one shard.
     private func several(_ kind: Kind, _ client: Client) -> SeveralRequest? {
         var shards = simulation.cluster.shards.indices.map { simulation.letter(ofShard: $0) }
         guard shards.count > 1 else { return nil }
@@ -235,7 +238,7 @@ final class Workload {
         case .setForTime:
             return ClientRequest(input: .set(newTag()), key: "\(shard):x0", timeToLive: client.random.pick([150, 600, 3_000]))
         case .readExpiring, .transaction: return ClientRequest(input: .get, key: "\(shard):x0")
-        // Now and then another command writes the same key, and the procedures that have read it begin again.
+        // Now and then a plain command writes the same key, so that procedures that have read it must start again.
         case .procedure:
             return ClientRequest(input: .increment(by: 1), key: "\(shard):s0", isProcedure: client.random.isTrue(perMille: 850))
         case .readFromProcedures: return ClientRequest(input: .get, key: "\(shard):s0")
@@ -258,7 +261,7 @@ final class Workload {
         return "v\(tag)"
     }
 
-    /// Sends pipelined sets of one key. They have to take effect in the order in which they were handed over.
+    /// Sends pipelined sets of one key. They must take effect in submission order.
     private func sendBurst(_ client: Client, at node: SimulatedNode) {
         let key = "\(anyShard(client)):b\(node.id)"
         for _ in 0..<(2 + client.random.below(14)) { simulation.ask(ClientRequest(input: .set(newTag()), key: key), at: node) }
@@ -269,7 +272,8 @@ final class Workload {
         Scan(simulation, pageSize: 1 + client.random.below(12), at: node)?.next()
     }
 
-    /// Loads or deletes a function library now and then. The client ignores the answer: at the end, every table has to have what the log says.
+    /// Loads or deletes a function library now and then. The client ignores the answer: at the end, every table has to have what the log
+    /// says.
     private func changeLibrary(_ client: Client, at node: SimulatedNode) {
         let name = [UInt8("a".utf8.first ?? 0) + UInt8(client.random.below(3))]
         let function = FunctionLibrary.Function(name: name, isReadOnly: true, description: nil)
@@ -277,7 +281,7 @@ final class Workload {
         simulation.change(client.random.isTrue(perMille: 300) ? .delete(name: name) : .load([library], .replace), at: node)
     }
 
-    /// Counters, registers and texts that are elements of a collection. They have the models of the others.
+    /// Uses counters, registers and texts that are stored in collections. They are checked with the same models as plain strings.
     private func useCollection(_ client: Client, at node: SimulatedNode) {
         let shard = anyShard(client)
         let isRead = client.random.isTrue(perMille: 400)

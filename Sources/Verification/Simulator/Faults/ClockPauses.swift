@@ -7,7 +7,7 @@ import DecreeVirtualWorld
 /// and messages sent to it are lost.
 struct ClockPauses {
     let simulation: Simulation
-    /// The wall clock is set right before anything else happens on the machine.
+    /// Whether the wall clock is corrected before anything else runs on the resumed machine.
     let areCorrected: Bool
     private static var interval: TimeSpan { .milliseconds(1_500) }
     /// Long enough for another replica to become leader.
@@ -16,7 +16,7 @@ struct ClockPauses {
     private var isActive: Bool { simulation.faults.map { !$0.isOver } ?? false }
 
     func begin() {
-        // The pauses break leases, and the run is there to show the consequences.
+        // The pauses break leases, and the run exists to show the consequences.
         simulation.clocksKeptBoundSince = .distantFuture
         simulation.after(Self.interval) { [self] in
             guard isActive else { return }

@@ -5,7 +5,7 @@ import DecreeVirtualWorld
 /// lease.
 /// 1. The leader is cut off until another replica becomes a candidate.
 /// 2. The leader is connected again, and the candidate is cut off.
-/// 3. Each replica that grants the leader a lease again is restarted, and so loses its memory.
+/// 3. Each replica that grants the leader a lease again is restarted, and so loses its volatile state.
 /// 4. The candidate is connected to those replicas again.
 struct ContestedLease {
 

@@ -11,10 +11,10 @@ final class DiskFaults: Sendable {
         var armed: (countdown: Int, fault: Fault)?
         /// The fault strikes at the call with this number, whatever the call does.
         var planned: (call: Int, fault: Fault)?
-        /// The planned fault has struck a read of this file that may not wait. Such a read can't tell an error from a refusal, and leaves the
-        /// report to one that waits. So the fault lasts until then.
+        /// The file whose nonblocking read the planned fault hit. Such a read can't distinguish an error from a refusal, and leaves the
+        /// report to a blocking read. So the fault persists until then.
         var unreadablePath: String?
-        /// The fault strikes, without an error, after this many more writes to a table, its sums or a snapshot.
+        /// The fault strikes silently after this many more writes to a table, its checksum file or a snapshot.
         var silent: (countdown: Int, fault: Fault)?
         /// The number of calls by the production code since the disk was made.
         var calls = 0
@@ -60,7 +60,7 @@ final class DiskFaults: Sendable {
     func beginPeek() { state.withLock { $0.peeks += 1 } }
     func endPeek() { state.withLock { $0.peeks -= 1 } }
 
-    /// Whether a fault has struck since the process started, so that the process may end.
+    /// Whether a fault has struck since the process started. Only then may the process fail.
     var hasStruck: Bool { state.withLock { $0.hasStruck || $0.isFull } }
 
     func setFull(_ isFull: Bool) {

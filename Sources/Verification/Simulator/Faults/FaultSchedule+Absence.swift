@@ -4,7 +4,7 @@ import DecreeVirtualWorld
 /// One node is away while another one loses its directory and is replaced by a new incarnation. The absent node returns with a
 /// configuration that names the lost incarnation, and finds the new one as leader if the shard prefers that node.
 extension FaultSchedule {
-    /// Calls `then` once this is over, but only in some runs.
+    /// Schedules this sequence of faults. In some runs it calls `then` afterwards.
     func scheduleAbsence(then: @escaping () -> Void) {
         later(500...1_500) { [self] in
             let shards = simulation.cluster.shards

@@ -12,12 +12,12 @@ struct Damage {
     var olderCopies: Set<Int> = []
     /// The node has reported that its files are damaged, and stays down.
     var isKnown = false
-    /// A bit was flipped in a ledger. Not every row of a ledger has a checksum, so a node that keeps running may have forgotten who belongs
-    /// to its group.
+    /// Whether a bit was flipped in a ledger. Not every row of a ledger has a checksum, so a node that keeps running may have lost its
+    /// group's membership.
     var hasFlippedLedger = false
     /// For each shard, how many slots were chosen when a row of its table was corrupted. Removed once the table is right again.
     var wrongRows: [Int: Int] = [:]
-    /// Of each shard whose table had a wrong row, the slot at which it was found right again. A loss of power may bring an older file back.
+    /// For each shard whose table had a wrong row, the slot at which it was found correct again. A power loss may bring an older file back.
     var repairedAt: [Int: Slot] = [:]
     /// The ledger is damaged, so rows of its log may be missing. A damaged table alone can be rebuilt.
     var isOfLedger = false
@@ -26,11 +26,11 @@ struct Damage {
 }
 
 extension FaultSchedule {
-    /// Damages files of a node, mostly while it is down. In one run, this concerns a minority of the nodes at most.
+    /// Damages files of a node, mostly while it is down. A run damages at most a minority of the nodes.
     func strikeAtRest(_ kind: FaultKind, _ node: SimulatedNode, shard ordinal: Int) {
-        // A shard whose members change may not afford to lose one.
+        // A shard whose members change may not be able to afford the loss of one.
         guard mayBeStruck(node), isBootstrapped(ordinal), !simulation.options.changesMembers else { return }
-        // Two tables that are wrong in the same way may be all that is left while the others lack a snapshot. No check could tell.
+        // Two tables with the same wrong row could be all that is left while the others lack a snapshot. No check could detect that.
         if kind == .wrongRow, simulation.nodes.contains(where: { $0 !== node && $0.hasHadWrongRow(shard: ordinal) }) { return }
         if kind == .rolledBack { return takeCopy(of: node, shard: ordinal) }
         simulation.count(kind.rawValue)
@@ -92,8 +92,8 @@ extension FaultSchedule {
         _ = node.disk.flip(bit: simulation.faultRandom.below(8), ofByte: offset, in: path)
     }
 
-    /// Whether some replica is bootstrapped. Then every replica had stored who the others are, so one that loses its directory now is not a
-    /// member, and prevents no other replica from being bootstrapped.
+    /// Whether some replica is bootstrapped. If so, every replica has stored the others' identities. One that loses its directory now
+    /// becomes a non-member, and does not keep any other from being bootstrapped.
     private func isBootstrapped(_ ordinal: Int) -> Bool {
         simulation.nodes.compactMap { $0.process?.shards[ordinal].openServer?.report.role }.contains { $0 == .leader || $0 == .follower }
     }

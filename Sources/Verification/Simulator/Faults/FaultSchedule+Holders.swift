@@ -2,9 +2,9 @@ import DecreePaxos
 import DecreeReplica
 import DecreeVirtualWorld
 
-/// Faults that leave a follower with a read lease while its group goes on.
+/// Faults that isolate a follower with a read lease while its group continues.
 extension FaultSchedule {
-    /// Some runs have few other faults, since a follower gets a lease only while it keeps up.
+    /// Adds some of these faults to `kinds`. In some runs they outnumber the others, since a follower gets a lease only while it keeps up.
     static func addingHolderFaults(to kinds: [FaultKind], seed: UInt64) -> [FaultKind] {
         var random = SeededRandom(seed: seed, .holderFaults)
         let weight: Int = 1 + kinds.count / random.pick([1, 5, 20])

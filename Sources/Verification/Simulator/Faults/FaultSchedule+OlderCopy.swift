@@ -4,9 +4,9 @@ import DecreeReplica
 import DecreeSQLite
 import DecreeVirtualWorld
 
-/// Puts a replica's directory back as it was some starts ago, while the other nodes are up, one of them is down, or all restart. The fault
-/// waits until every other node remembers a start that the copy lacks. From then on, no acknowledged write may be lost, whichever nodes
-/// meet first.
+/// Rolls a replica's directory back to a copy from an earlier boot, while the other nodes are up, one of them is down, or all restart. The
+/// fault waits until every other node has recorded a boot that the copy lacks. From then on, no acknowledged write may be lost, whichever
+/// nodes connect first.
 extension FaultSchedule {
     /// A directory's former contents, and how many times it had been opened by then.
     private struct Copy {
@@ -48,7 +48,7 @@ extension FaultSchedule {
 }
 
 extension Simulation {
-    /// The last start of `node` that another node's ledger records. Nil if it records none, or can't be read now.
+    /// The last boot of `node` that another node's ledger records. Nil if it records none, or can't be read now.
     fileprivate func boot(of node: NodeID, rememberedBy other: SimulatedNode, shard ordinal: Int) -> UInt64? {
         guard let process = other.process, !other.disk.isHalted else { return nil }
         let boot = peek(at: other) { () -> Int64? in

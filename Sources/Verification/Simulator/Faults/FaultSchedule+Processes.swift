@@ -2,7 +2,7 @@ import DecreePaxos
 import DecreeShardState
 import DecreeVirtualWorld
 
-/// A message after which it matters most that the sender loses its memory and returns soon.
+/// A message after which a crash and quick restart of its sender is most dangerous.
 enum FatalMessage: String, CaseIterable {
     case prepare, promise, accept, accepted, handover, grant
     case voteGranted = "vote granted"

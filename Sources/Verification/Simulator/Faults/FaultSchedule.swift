@@ -52,9 +52,10 @@ final class FaultSchedule: FaultSource {
         if simulation.options.omissions.noise { quietenNetwork() }
     }
 
-    /// Clients of whole nodes rely on linearizable reads, and a new shard needs all its nodes. So no clock breaks the bound, and no node is
-    /// lost. Most runs keep their wall clocks, so that TTLs can be checked. Some have no faults, so that their clients get much done.
-    /// Others have many of a fault that makes nodes send their commands again, or that leaves clients with a deposed leader.
+    /// Adapts the drawn faults to whole nodes. Their clients rely on linearizable reads, and a new shard needs all its nodes. So no clock
+    /// breaks the bound, and no node is lost. Most runs have no wall clock jumps, so that TTLs can be checked. Some have no faults, so that
+    /// their clients get much done. Others repeat a fault that makes nodes resend their commands, or that leaves clients with a deposed
+    /// leader.
     private static func kindsForWholeNodes(_ drawn: [FaultKind], seed: UInt64) -> [FaultKind] {
         var random = SeededRandom(seed: seed, .wholeNode)
         let isCalm = random.isTrue(perMille: 250)
@@ -165,7 +166,8 @@ final class FaultSchedule: FaultSource {
         }
     }
 
-    /// The other nodes get no outcomes from this one. Their own tables would tell them, so those stall until the commands are sent again.
+    /// Drops the outcomes that this node sends to the others. They would learn them from their own tables, so those are stalled until the
+    /// commands are resent.
     private func loseReplies(of leader: SimulatedNode) {
         let others = simulation.nodes.filter { $0 !== leader }
         cut(others.map { Link(from: leader.id, to: $0.id) }, .outcomes, for: 300...900)
@@ -182,7 +184,7 @@ final class FaultSchedule: FaultSource {
             node.setClockRate(SimulatedNode.drawnRate(&simulation.faultRandom))
         default:
             node.setClockRate(Int64(simulation.faultRandom.pick([-300_000, -100_000, -20_000, 0, 20_000, 100_000, 300_000])))
-            // The wall clock runs as fast as the steady one. Soon it is as wrong as after a jump.
+            // The wall clock runs at the monotonic clock's rate, so it is soon as wrong as after a jump.
             simulation.clockJumps(at: node.id)
         }
     }
@@ -200,7 +202,7 @@ final class FaultSchedule: FaultSource {
             later(100...3_000) { node.process?.endReading() }
         case .slowLedger:
             node.ledgerDelay = simulation.faultRandom.pick([5_000...40_000, 50_000...400_000, 900_000...1_400_000])
-            // Leadership leaves a disk that does not stall only after some seconds.
+            // If a disk is slow but not stalled, leadership moves away only after some seconds.
             later(node.ledgerDelay.contains(100_000) ? 100...5_000 : 100...1_500) { node.ledgerDelay = SimulatedNode.usualLedgerDelay }
         default:
             node.tableDelay = 5_000...100_000

@@ -23,8 +23,8 @@ struct LastingCut {
         let back = there.map(\.reversed)
         traffic = random.pick([.everything, .datagrams, .connections, .connections])
         links = random.pick([there, back, there + back])
-        // If only one link is cut, some other node still has streams with every node. If only datagrams fail, everything goes by stream.
-        // But that node can't lead if it is a witness. Then one end of the link does not reach the leader.
+        // If only one link is cut, some other node still has streams with every node, and can lead unless it is a witness. In that case one
+        // end of the link can't reach the leader. If only datagrams fail, everything goes by stream.
         let rest = others.filter { $0 !== far[0] }
         let hasLeaders = simulation.cluster.shards.indices.allSatisfy { ordinal in
             rest.isEmpty || rest.contains { !simulation.isWitness($0, shard: ordinal) }

@@ -2,14 +2,14 @@ import DecreePaxos
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// A shard that has given keys away loses all its replicas, and begins again empty. The keys of the other shards must keep their values.
+/// A shard that has given keys away loses all its replicas, and restarts empty. The keys of the other shards must keep their values.
 ///
-/// This is the end of a run, since no other check allows for the loss of a shard's own keys.
+/// This must come last in a run, since no other check allows for the loss of a shard's own keys.
 struct LostGroup {
-    /// Tests and planted bugs name lower seeds.
+    /// The lowest seed that runs this. Tests and planted bugs rely on the runs of lower seeds.
     static let firstSeed: UInt64 = 400_000
     private static let firstCount = 1000
-    /// The script does not name the counter, so it begins in the shard of its first key.
+    /// The script does not declare the counter as a key, so it begins in the shard of its first key.
     private static let increment = "return redis.call('INCR', ARGV[1])"
 
     let director: Program
@@ -22,13 +22,13 @@ struct LostGroup {
         let isHealthy = simulation.nodes.allSatisfy { $0.isUpgraded && $0.damage == nil && $0.process != nil }
         let givers = map.shards.filter { !laterOwners(of: $0).isEmpty }
         guard isHealthy, let lost = givers.randomElement(using: &director.random) else { return }
-        // A shard that has passed some of the keys on may be lost with it.
+        // A shard that passed some of those keys on may be lost too.
         let middle = laterOwners(of: lost).first { !laterOwners(of: $0).isEmpty && director.random.isTrue(perMille: 500) }
         let owners = laterOwners(of: middle ?? lost)
         let counters = owners.flatMap { plan.families(in: $0.keys) }.map { "\(ClusterPlan.letter($0)):survivor" }
         for key in counters { try ClientConnection(director).insist(Request(["SET", key, "\(Self.firstCount)"])) }
         try loseReplicas(of: [lost] + (middle.map { [$0] } ?? []))
-        // The lost shard answers first, as one does that is nearer.
+        // Silence a current owner, so that the lost shard answers first, as it would if it were nearer.
         simulation.transport.lostShard = director.random.pick(owners).id
         let end = director.now + director.random.milliseconds(2_000...5_000)
         simulation.after(end - director.now) { [simulation] in simulation.transport.lostShard = nil }
@@ -50,7 +50,7 @@ struct LostGroup {
         for family in plan.families(in: lost.keys) { try ClientConnection(director).insist(Request(["INCR", ClusterPlan.letter(family)])) }
     }
 
-    /// The shards that own keys which this one has had.
+    /// The shards that now own keys which this shard once had.
     private func laterOwners(of shard: ShardDescription) -> [ShardDescription] {
         let ids = map.history.stretches.filter { $0.holders.dropLast().contains(shard.id) }.compactMap(\.holders.last)
         return map.shards.filter { ids.contains($0.id) }
@@ -62,7 +62,7 @@ struct LostGroup {
             node.isAway = true
             node.stop(power: false)
         }
-        // Nothing of the former group is on its way after this time.
+        // After this time, no message of the former group is in flight.
         try director.sleep(.milliseconds(3_000))
         for shard in shards { simulation.forget(group: simulation.ordinal(of: shard.id), after: .none, adding: []) }
         simulation.count("group lost")

@@ -4,13 +4,13 @@ import DecreeReplica
 import DecreeStorage
 import DecreeVirtualWorld
 
-/// A fixed course of events that replaces the random faults, so that one planned fault happens under the conditions that it needs.
+/// A fixed sequence of events that replaces the random faults, so that one planned fault happens under the conditions that it needs.
 package enum Scenario: String, CaseIterable, Hashable, Sendable {
     /// No faults: a cluster starts and serves requests.
     case service
     /// The last node is away for a while, and needs a snapshot to catch up.
     case laggard
-    /// The directory of one node is put back as it was some starts ago.
+    /// The directory of one node is rolled back to a copy from an earlier boot.
     case olderCopy = "older-copy"
     /// A leader dies over slow links while its followers have accepted many entries that they do not know to be chosen.
     case openWrites = "open-writes"
@@ -20,20 +20,21 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     case pause
     /// The same as `pause`, but reads ask a quorum.
     case pauseOfQuorumReads = "pause-of-quorum-reads"
-    /// The same as `pause`, but the machine's wall clock is set right at once.
+    /// The same as `pause`, but the machine's wall clock is corrected immediately.
     case correctedPause = "corrected-pause"
-    /// The last node is a witness. It is away until the log is compacted, and comes back as a follower fails. Later the leader fails, and that
-    /// follower has to catch up from the witness.
+    /// The last node is a witness. It is away until the log is compacted, and comes back as a follower fails. Later the leader fails, and
+    /// that follower has to catch up from the witness.
     case witness
-    /// Whole nodes take keys with short TTLs without a pause.
+    /// Whole nodes get a constant stream of keys with short TTLs.
     case expiryLoad = "expiry-load"
-    /// Whole nodes begin with clocks that are hours ahead. The clocks are corrected, and an operator sets the shards' times back under load.
+    /// Whole nodes begin with clocks that are hours ahead. The clocks are corrected, and an operator sets the shards' times back under
+    /// load.
     case clockReset = "clock-reset"
     /// Whole nodes without faults, up to 100 ms apart. Scripts, transactions across shards and plain commands compete for keys.
     case contention
-    /// The same with a shard that has no quorum. Some clients need it, and the others have to be served.
+    /// Like `contention`, but one shard has no quorum. Some clients need that shard, and the others must still be served.
     case lostShard = "lost-shard"
-    /// Pipelines at witnesses, at nodes without a replica, and beside transactions across shards.
+    /// Pipelines at witnesses, at nodes without a replica, and alongside cross-shard transactions.
     case pipelines
     /// Some clients pipeline their costliest commands, and the others have to be served in time.
     case fairness
@@ -49,7 +50,8 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     package static let nodeCount = 3
 
     var hasWholeNodes: Bool { checksProgress || self == .expiryLoad || self == .clockReset }
-    /// Such a scenario has a fixed number of nodes, three shards and the default timeout, since its load is stated for those.
+    /// Whether the scenario checks that clients make progress. It then has a fixed number of nodes, three shards and the default timeout,
+    /// since its load is designed for those.
     var checksProgress: Bool { [.contention, .pipelines, .fairness, .lostShard, .failingHolder, .removedShard].contains(self) }
 
     var handicap: SettlingRun.Handicap? { [.farLeader: .farLeader, .thinLink: .thinLink, Self.slowProcessors: .slowProcessors][self] }
@@ -66,10 +68,10 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
         }
     }
 
-    /// Whether liveness is checked while clients still write: what these scenarios show ends with the load.
+    /// Whether liveness is checked while clients still write. The problems that these scenarios expose would end with the load.
     var isJudgedUnderLoad: Bool { self == .openWrites || self == .busyLaggard }
 
-    /// How the cluster reads; nil if the seed decides.
+    /// The cluster's read mode; nil if the seed decides.
     var reads: ReadMode? {
         switch self {
         case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness, .expiryLoad, .clockReset, .contention, .pipelines,
@@ -84,7 +86,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     /// By how much a replica may underestimate the age of its table.
     var unseenTime: TimeSpan { self == .pause || self == .pauseOfQuorumReads ? ClockPauses.length : .zero }
 
-    /// Keeps few slots, so that compaction, and what depends on it, happens soon.
+    /// The scenario's limits. Most scenarios keep few slots, so that compaction, and what depends on it, happens soon.
     var limits: SimulationLimits {
         var limits = SimulationLimits()
         if self == .thinLink {

@@ -4,7 +4,7 @@ import DecreeRouting
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// Running nodes adopt new maps, each at a moment of its own. A node with a stale map knows nothing of splits, even after the keys have moved.
+/// Running nodes adopt new maps, each at a different time. A node with a stale map knows nothing of splits, even after the keys have moved.
 extension Simulation {
     func map(at node: NodeID) -> ClusterDescription {
         if let plan { return plan.maps[self.node(node).epoch] }
@@ -14,7 +14,7 @@ extension Simulation {
         return ClusterDescription(name: cluster.name, nodes: cluster.nodes, shards: [whole], settings: cluster.settings)
     }
 
-    /// Until it has the last map, a node also prefers other leaders than its peers do.
+    /// Schedules the map changes. Until a node has the last map, it may also prefer other leaders than its peers do.
     func changeMaps(within load: TimeSpan) {
         var random = SeededRandom(seed: options.seed, .maps)
         for node in nodes {

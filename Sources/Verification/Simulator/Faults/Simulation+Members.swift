@@ -3,9 +3,9 @@ import DecreeReplica
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// Does what an operator does who moves replicas: asks the leader for other members, again and again until the group has them.
+/// Simulates an operator who moves replicas: asks the leader for new members, and retries until the group has them.
 extension Simulation {
-    /// Whether a replica has to hold what its group has chosen.
+    /// Whether the node's replica is a member, and so must hold what its group has chosen.
     func isMember(_ node: SimulatedNode, shard ordinal: Int) -> Bool {
         !options.changesMembers && !options.isWholeNode || votes[ordinal].isVoter(node.acceptors[ordinal].voter) && !isRemoved(ordinal)
     }

@@ -3,7 +3,7 @@ import DecreeReplica
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// Shards change how they read under load. Each node follows at a moment of its own, so the nodes disagree for a while.
+/// Switches the shards' read modes under load. Each node switches at a different time, so the nodes disagree for a while.
 extension Simulation {
     func switchReads(within load: TimeSpan) {
         var random = SeededRandom(seed: options.seed, .readModes)

@@ -3,8 +3,8 @@ import DecreeReplica
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// Does what an operator does for a node that lost its directory: asks the group to replace it with its new incarnation. And for a node
-/// whose table is wrong while too few others can say so: names another node's table as the right one.
+/// Simulates an operator who repairs nodes. If a node lost its directory, the operator asks the group to replace it with its new
+/// incarnation. If a node's table is wrong and too few others can outvote it, the operator names another node's table as the correct one.
 extension Simulation {
     private static var attemptInterval: TimeSpan { .milliseconds(400) }
     /// The largest α with which nodes are replaced. A new configuration governs only slots that are α later, so with a larger one the run
@@ -36,7 +36,8 @@ extension Simulation {
             && votes[ordinal].configurations.contains { $0.configuration.member(voter.node)?.incarnation == voter.incarnation }
     }
 
-    /// An older copy has the incarnation of a member, but has forgotten what that member has sent.
+    /// Whether the node runs on an older copy of its directory. It then has a member's incarnation, but no record of what that member sent
+    /// since.
     private func isOlderCopy(_ node: SimulatedNode, shard ordinal: Int) -> Bool { node.damage?.olderCopies.contains(ordinal) ?? false }
 
     func loseDirectory(of node: SimulatedNode, shard ordinal: Int) {
@@ -46,7 +47,7 @@ extension Simulation {
         after(faultRandom.milliseconds(300...2_000)) { [self] in replace(node, shard: ordinal) }
     }
 
-    /// Asks the leader repeatedly: it may refuse a first request for a while, or be lost.
+    /// Asks the leader to replace the node, and retries: the leader may refuse for a while, or fail.
     func replace(_ node: SimulatedNode, shard ordinal: Int) {
         guard replacesLostNodes, !isReplaced(node, shard: ordinal) else { return }
         if cluster.settings.replacement == .automatic, !isOlderCopy(node, shard: ordinal) { return count("replacement left to the group") }
@@ -59,7 +60,7 @@ extension Simulation {
         after(Self.attemptInterval) { [self] in replace(node, shard: ordinal) }
     }
 
-    /// Does what an operator does who has compared the tables that differ.
+    /// Simulates an operator who has compared the differing tables, and trusts another node's.
     func trustOthers(than node: SimulatedNode, shard ordinal: Int) {
         after(Self.attemptInterval) { [self] in
             guard node.damage?.wrongRows[ordinal] != nil else { return }

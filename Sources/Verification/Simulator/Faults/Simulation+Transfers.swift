@@ -4,9 +4,9 @@ import DecreeShardState
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// Does what an operator does who splits shards: asks for their keys, again and again until they are there.
+/// Simulates an operator who splits shards: requests each key move, and retries until it has finished.
 extension Simulation {
-    /// The shards that have served the shard's keys, the first one first.
+    /// The shards that have served this shard's keys, oldest first.
     func servers(ofShard ordinal: Int) -> [Int] {
         let source = cluster.shards.firstIndex { $0.id == cluster.shards[ordinal].source }
         return [source, ordinal].compactMap(\.self)
@@ -28,7 +28,8 @@ extension Simulation {
         return moves.contains { $0.receiver == cluster.shards[ordinal].id && $0.stage == .finished }
     }
 
-    /// A group raises its feature level only once all members answer, and no keys move before.
+    /// Whether a failed member blocks the split. A group raises its feature level only once all members answer, and no keys move before
+    /// that.
     var isSplitHeldUpByMember: Bool {
         options.movesKeys && nodes.contains(where: \.isOut)
             && cluster.shards.indices.contains { leader(ofShard: $0)?.process?.shards[$0].server.report.featureLevel ?? .v3 < .v3 }

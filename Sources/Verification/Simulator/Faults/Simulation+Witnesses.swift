@@ -4,7 +4,8 @@ import DecreeSharding
 import DecreeVirtualWorld
 
 extension SimulationOptions {
-    /// A minority of a shard's first members. It may hold the preferred leader, as it does while `decree apply` changes roles.
+    /// Draws the witnesses, a minority of the shard's initial members. They may include the preferred leader, as happens while
+    /// `decree apply` changes roles.
     func witnesses(among members: [NodeID], ofShard ordinal: Int) -> [NodeID] {
         guard hasWitnesses else { return [] }
         guard scenario == nil else { return members.suffix(1) }
@@ -14,7 +15,7 @@ extension SimulationOptions {
 }
 
 extension Simulation {
-    /// Whether the node makes its replicas of the shard as witnesses. Some nodes that may become members later do so too.
+    /// Whether the node creates its replica of the shard as a witness. Some nodes that may become members later do so too.
     func isWitness(_ node: SimulatedNode, shard ordinal: Int) -> Bool {
         if let plan { return plan.witnesses.dropFirst(ordinal).first == node.id }
         let shard = cluster.shards[ordinal]

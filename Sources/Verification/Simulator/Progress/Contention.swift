@@ -1,8 +1,9 @@
 import DecreePaxos
 
-/// At each node, five clients count up one key: with a transaction across shards, a short script, a slow script, a script within a pipeline,
-/// and `INCR`. Twelve read two shards by script, one writes a key of its own, and eight replace a library. Then a script uses 150 undeclared keys of
-/// another shard, and 30 workers poll a queue. No command may be refused, the count has to be exact, and the pipeline has to keep its order.
+/// At each node, five clients increment one key: with a cross-shard transaction, a short script, a slow script, a script within a pipeline,
+/// and `INCR`. Twelve read two shards by script, one writes a key of its own, and eight replace a library. Then a script uses 150
+/// undeclared keys of another shard, and 30 workers poll a queue. No command may be refused, the count has to be exact, and the pipeline
+/// has to keep its order.
 final class Contention {
     private static let increment: String = "return redis.call('INCR', KEYS[1])"
     private static let slowIncrement: String = "for i = 1, 600000 do local x = i + 1 end " + increment
@@ -36,7 +37,8 @@ final class Contention {
         try director.expect(Set(versions).count == 1, "libraries: after racing loads the shards run the versions \(versions)")
     }
 
-    /// Workers poll an empty queue by a script, which so counts as a reader. When jobs come, the workers must not crowd out the producer.
+    /// Workers poll an empty queue with a script, which therefore counts as read-only. When jobs come, the workers must not starve the
+    /// producer.
     private func pollAndProduce(_ connection: ClientConnection) throws {
         let director: Program = check.director
         check.repeating("worker", count: 30, at: check.nodes[0], until: director.now + check.promptly * 4) { program, connection, _ in

@@ -1,7 +1,8 @@
 import DecreePaxos
 
-/// Four nodes, so that each shard lacks a replica at one. First a pipeline of scripts, writes and reads has to take a few round trips at every node.
-/// Then clients at all nodes send deep pipelines of scripts, while transactions across shards use the same keys. None may be refused.
+/// Four nodes, so that each shard lacks a replica at one. First a pipeline of scripts, writes and reads has to take a few round trips at
+/// every node. Then clients at all nodes send deep pipelines of scripts, while transactions across shards use the same keys. None may be
+/// refused.
 struct DeepPipelines {
     private static let keys: [String] = ["a:hot", "a:warm"]
     private static let scripts: [Request] = keys.map { Request(script: "return redis.call('INCR', KEYS[1])", keys: [$0]) }

@@ -34,7 +34,7 @@ struct FailingHolder {
         try readWithoutLeader(at: holder)
     }
 
-    /// The time beyond a round trip, for each write that has taken longer than jitter and disks explain.
+    /// Writes until `end`, and returns the delay beyond a round trip of each write that took longer than jitter and disks explain.
     private func pausesOfWrites(at node: SimulatedNode, until end: Instant) throws -> [TimeSpan] {
         let connection = ClientConnection(director, at: node)
         var pauses: [TimeSpan] = []

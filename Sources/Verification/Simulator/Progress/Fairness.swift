@@ -1,8 +1,8 @@
 import DecreePaxos
 
 /// At each node a greedy client sends deep pipelines of one costly kind of command: long reads, slow scripts, or transactions with a long
-/// read. Beside it, a client of other keys sends each of these kinds once in a while, and plain commands. That client must get no error,
-/// and must wait only for a turn of each greedy one, and not for their pipelines.
+/// read. A second client, with other keys, sends each of these kinds once in a while, and plain commands. It must get no error, and must
+/// wait only for one turn of each greedy client, not for their whole pipelines.
 struct Fairness {
     private static let elements: [String] = (0..<150).map(String.init)
     private static let depth: Int = 90

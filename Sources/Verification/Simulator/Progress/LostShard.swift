@@ -1,12 +1,12 @@
 import DecreePaxos
 import DecreeSharding
 
-/// The third shard loses its quorum, and one transaction keeps a key of the first shard locked. Clients that need the third shard keep trying.
-/// Commands that need neither it nor that key have to be served promptly, also if they share other keys with those clients, and while keys
-/// expire together with the locked one.
+/// The third shard loses its quorum, and one transaction keeps a key of the first shard locked. Clients that need the third shard keep
+/// trying. Commands that need neither it nor that key have to be served promptly, also if they share other keys with those clients, and
+/// while keys expire together with the locked one.
 struct LostShard {
     private static let copy: String = "return redis.call('INCRBY', KEYS[1], redis.call('GET', ARGV[1]))"
-    /// All its keys exist. A dry run takes some for absent, and so asks for the locked key and for the lost shard.
+    /// All keys that this script checks exist. A dry run treats some as absent, and so asks for the locked key and for the lost shard.
     private static let lookUp: String = """
         for i = 1, 5 do
             if not redis.call('GET', 'b:present:' .. i) then return redis.call('MGET', 'a:locked', 'c') end

@@ -22,7 +22,7 @@ struct ProgressCheck {
 
     var nodes: [SimulatedNode] { director.simulation.nodes }
 
-    /// Enough for a command that waits for no other one.
+    /// The time limit for a command that waits for no other.
     var promptly: TimeSpan { roundTrip * 4 + .milliseconds(250) }
 
     /// Starts clients at a node. Each repeats `round` until `end`, with a pause of 50 ms.

@@ -2,7 +2,8 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSharding
 
-/// An operator merges a shard, and removes it. Its group loses its quorum just before, so its replicas end as candidates.
+/// An operator merges a shard, and removes it. Its group loses its quorum just before, so its replicas are removed while they are
+/// candidates.
 struct RemovedCandidates {
     static let ordinal = 1
 
@@ -16,7 +17,7 @@ struct RemovedCandidates {
             return director.run.epoch == 2
         }
         simulation.transport.lostShard = simulation.cluster.shards[Self.ordinal].id
-        // The heartbeats between nodes would keep a quiescent group as it is.
+        // Pause the leader: the heartbeats between nodes would otherwise keep the group quiescent.
         let leader: NodeProcess? = simulation.leader(ofShard: Self.ordinal)?.process
         leader?.pause()
         try director.sleep(.milliseconds(700))

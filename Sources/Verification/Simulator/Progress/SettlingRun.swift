@@ -12,7 +12,7 @@ final class SettlingRun {
         case farLeader
         /// The links of the last node carry less than the clients write.
         case thinLink
-        /// The nodes manage their groups only while most are quiescent.
+        /// The nodes can keep up with their groups only while most are quiescent.
         case slowProcessors
 
         var shardCount: Int { self == .slowProcessors ? 24 : 1 }

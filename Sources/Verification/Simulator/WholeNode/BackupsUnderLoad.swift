@@ -1,10 +1,10 @@
 import DecreeVirtualWorld
 
-/// Takes one backup after the other, beside all faults and changes, and beside clients that keep transactions across shards open.
+/// Takes backups continuously, during all faults and changes, and while clients keep cross-shard transactions open.
 struct BackupsUnderLoad {
     let whole: WholeNodeRun
 
-    /// So many have to succeed once the cluster has all its shards.
+    /// The number of backups that must succeed once the cluster has all its shards.
     private static let lastCount: Int = 3
 
     func startClients() {

@@ -1,7 +1,7 @@
 import DecreePaxos
 import DecreeSharding
 
-/// Records when the splits, the merge and the move of one map were at work, for the table of features that have met.
+/// Records when the splits, the merge and the move of one map were in progress, for the table of feature overlaps.
 final class ChangeRecord {
     private unowned let whole: WholeNodeRun
     private var splits: [ShardDescription]
@@ -20,7 +20,7 @@ final class ChangeRecord {
 
     private var simulation: Simulation { whole.simulation }
 
-    /// A node has accepted this command of `decree apply`. No key moves before the new shard has a leader.
+    /// Records that a node accepted this command of `decree apply`. No key moves before the new shard has a leader.
     func note(accepted words: [String]) {
         guard let shard = (splits + [move, merge].compactMap(\.self)).first(where: { words.contains($0.name) }),
             ["MEMBERS", "SPLIT", "MERGE"].contains(words[0]), simulation.leader(ofShard: simulation.ordinal(of: shard.id)) != nil
@@ -30,7 +30,7 @@ final class ChangeRecord {
         if words[0] != "MEMBERS" { whole.movingFamilies.formUnion(whole.plan.families(in: shard.keys)) }
     }
 
-    /// The splits of all other shards have ended.
+    /// Records the end of all splits except those of the named shards.
     func note(splitting names: [String]) {
         for shard in splits where !names.contains(shard.name) {
             let isSecond = shard.source.map { simulation.cluster.shards[simulation.ordinal(of: $0)].source != nil } ?? false

@@ -14,10 +14,10 @@ final class ClientConnection {
     private var socket: ClientSocket?
     /// The node of the last connection.
     private(set) var node: SimulatedNode?
-    /// Changes with each new connection, which has lost the state of the one before.
+    /// Changes with each new connection, which starts without the state of the previous one.
     private(set) var number = 0
 
-    /// The errors after which nothing has happened, and which any request may get during faults.
+    /// The errors that mean that a request had no effect, and that any request may get during faults.
     private static let refusals = [
         "UNAVAILABLE", "BUSY ", "DISKFULL", "STALE", "TRYAGAIN", "ERR the script has run for", "ERR the transaction would hold up",
     ]
@@ -40,7 +40,7 @@ final class ClientConnection {
         socket = nil
     }
 
-    /// A transaction after `WATCH` must not connect again: the new connection would not watch the keys.
+    /// Sends one request. A transaction after `WATCH` must not reconnect, since the new connection would not watch the keys.
     func send(_ request: Request, mayConnect: Bool = true) throws -> Response { try send([request], mayConnect: mayConnect)[0] }
 
     /// Sends the request again until it is done, so it has to be idempotent. Fails if that takes long although there are no faults.
@@ -56,7 +56,7 @@ final class ClientConnection {
         }
     }
 
-    /// Sends the requests as a pipeline, at once or with pauses, and then waits for their replies.
+    /// Sends the requests as a pipeline, together or with pauses between them, and then waits for their replies.
     func send(_ requests: [Request], mayConnect: Bool = true, spacing: TimeSpan? = nil) throws -> [Response] {
         try program.run.admit(program)
         defer { program.run.release(program) }
@@ -112,11 +112,11 @@ final class ClientConnection {
         return socket
     }
 
-    /// Nil if the connection ends first.
+    /// Waits for `count` replies. Nil if the connection ends first.
     private func read(_ count: Int, _ socket: ClientSocket, _ text: () -> String) throws -> [Reply]? {
         socket.awaitsReplies = true
         defer { socket.awaitsReplies = false }
-        // A command may wait for a timeout at several stations, and its node may be paused meanwhile.
+        // A command may wait for a timeout at several stages, and its node may be paused meanwhile.
         let deadline = program.now + simulation.cluster.settings.requestTimeout * 5 + .milliseconds(10_000)
         while try !program.wait(atMost: .milliseconds(500), until: { socket.replies.count >= count || !socket.isOpen }), !socket.isOrphaned
         {
@@ -124,7 +124,7 @@ final class ClientConnection {
         }
         guard socket.replies.count >= count else {
             try program.expect(socket.isOrphaned || features.contains(.user), "answers: the connection is closed after \(text())")
-            // The first replies to this request must not be taken for those to the next one.
+            // Partial replies to this request must not be mistaken for replies to the next one.
             socket.close()
             socket.replies = []
             return nil

@@ -13,7 +13,7 @@ final class ClientSocket {
     private let onEvent: () -> Void
     private var reader = ReplyReader()
     private(set) var isOpen = true
-    /// The replies that have come, and that the client has not taken.
+    /// The replies that have arrived, and that the client has not consumed yet.
     var replies: [Reply] = []
     /// The gateway's timers matter only while this holds.
     var awaitsReplies = false
@@ -33,7 +33,7 @@ final class ClientSocket {
         }
     }
 
-    /// The gateway gets the bytes in pieces that end anywhere.
+    /// Sends the bytes to the gateway, in chunks with random boundaries.
     func send(_ bytes: [UInt8], _ random: inout SeededRandom) {
         var start = 0
         while start < bytes.count {

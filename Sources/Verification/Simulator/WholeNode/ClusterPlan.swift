@@ -2,19 +2,19 @@ import DecreePaxos
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// The maps that a cluster of whole nodes has one after the other, as its seed draws them.
+/// The sequence of maps of a whole-node cluster, drawn from its seed.
 ///
-/// Keys come in families: those that begin with `a`, `b` and so on. Shard *n* begins with family *n* when it is made.
-/// Shards beyond the families divide what merges have joined.
+/// Keys come in families: those that begin with `a`, `b` and so on. Shard *n* begins with family *n* when it is created. Any further shards
+/// split ranges that merges have joined.
 struct ClusterPlan {
     enum Step {
         /// The shards of `splits` are new, and get their keys. One replica of the shard `move` goes to another node.
         case change(splits: [Int], move: Int?)
-        /// The shard `merged` gives its keys away. With `isNew` it gets them first, and so a boundary moves.
+        /// The numbered shard is merged into the next one. With `isNew` it is split off first, so the net effect is that a boundary moves.
         case merge(Int, isNew: Bool)
-        /// Merged shards lose their groups.
+        /// The groups of merged shards are removed.
         case removal
-        /// A new shard begins to get keys, and the next map calls that off. That takes two epochs, and ends the plan.
+        /// A new shard begins to get keys, and the next map cancels the split. That takes two epochs, and ends the plan.
         case callOff(Int)
         /// The cluster is backed up, and a new one is restored from the backup.
         case restore
@@ -41,14 +41,14 @@ struct ClusterPlan {
         var isOwner: Bool { target == nil && !isRemoved }
     }
 
-    /// Tests and planted bugs name lower seeds, so those draw no merges and no `PipelineWorkload`.
+    /// Seeds below this draw no merges and no `PipelineWorkload`, because tests and planted bugs rely on their runs.
     static let firstRecentSeed: UInt64 = 20_000
 
     private let base: ClusterDescription
     /// By ordinal; nil for those that do not exist yet.
     private var shards: [Shard?]
     private var random: SeededRandom
-    /// Nil unless the maps differ in how shards read.
+    /// Nil unless the maps differ in their read modes.
     private var readsRandom: SeededRandom?
     private var settings: ClusterSettings
 
@@ -173,7 +173,7 @@ struct ClusterPlan {
         steps = [.merge(ordinal, isNew: false), .removal]
     }
 
-    /// Adds maps that change nothing but how shards read.
+    /// Adds maps that change only read modes.
     private mutating func addReadSwitches() {
         for _ in 0..<(readsRandom?.pick([0, 1, 1]) ?? 0) {
             drawReads()
@@ -191,7 +191,8 @@ struct ClusterPlan {
         readsRandom = random
     }
 
-    /// Draws a step that merges, or that follows a merge. Nil if none is possible. The families `keeping` have yet to get their own shards.
+    /// Draws a step that merges, or that follows a merge. Nil if none is possible. The families in `keeping` have yet to get their own
+    /// shards.
     private mutating func join(keeping: [Int]) -> Step? {
         let merged: [Int] = shards.indices.filter { shards[$0]?.target != nil && shards[$0]?.isRemoved == false }
         if !merged.isEmpty, random.isTrue(perMille: 400) {
@@ -209,7 +210,7 @@ struct ClusterPlan {
 
     private func owner(of family: Int) -> Int { shards.firstIndex { $0?.isOwner == true && $0?.families.contains(family) == true } ?? 0 }
 
-    /// Those with which no shard begins.
+    /// The families that are not the first of any shard.
     private var innerFamilies: [Int] { (1..<familyCount).filter { owner(of: $0) == owner(of: $0 - 1) } }
 
     /// Takes the keys from `family` on away from a shard, and returns them.
@@ -219,7 +220,7 @@ struct ClusterPlan {
         return family..<whole.upperBound
     }
 
-    /// Returns the new shard.
+    /// Splits a new shard off at `family`, and returns its ordinal.
     private mutating func splitAgain(at family: Int) -> Int {
         shards.append(nil)
         witnesses.append(witnesses[0])
@@ -228,7 +229,7 @@ struct ClusterPlan {
         return shards.count - 1
     }
 
-    /// Returns false for the last shard.
+    /// Merges the shard into the next one. Returns false for the last shard, which has none.
     private mutating func merge(_ ordinal: Int) -> Bool {
         guard let families = shards[ordinal]?.families, families.upperBound < familyCount else { return false }
         let target: Int = owner(of: families.upperBound)
@@ -245,13 +246,13 @@ struct ClusterPlan {
         shards[ordinal] = Shard(members: members, leader: isPreferred ? leader : nil, source: source, families: families)
     }
 
-    /// Each new shard names the one that has its keys now.
+    /// Adds these shards. The source of each is the current owner of its keys.
     private mutating func split(_ ordinals: [Int]) {
         let sources: [Int] = ordinals.map(owner)
         for (ordinal, source) in zip(ordinals, sources) { add(ordinal, source: source, families: cut(owner(of: ordinal), at: ordinal)) }
     }
 
-    /// Returns the shard.
+    /// Moves one replica of a random shard to another node, and returns the shard's ordinal.
     private mutating func move() -> Int? {
         let ordinal = random.pick(shards.indices.filter { shards[$0]?.isRemoved == false })
         guard var shard = shards[ordinal] else { return nil }
@@ -280,7 +281,7 @@ struct ClusterPlan {
 }
 
 extension Simulation {
-    /// A group's position in `cluster`. A map has positions of its own.
+    /// A group's position in `cluster`. Its position in a map may differ.
     func ordinal(of id: ShardID) -> Int {
         guard let ordinal = cluster.shards.firstIndex(where: { $0.id == id }) else { preconditionFailure("the plan has every group") }
         return ordinal

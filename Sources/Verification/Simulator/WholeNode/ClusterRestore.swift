@@ -7,8 +7,8 @@ import DecreeReplica
 import DecreeSharding
 import DecreeStorage
 
-/// Does what `decree backup` and `decree restore` do: takes a backup, and makes a new cluster from its files. Clients wait meanwhile, so that
-/// the backup has every acknowledged write. They go on with the new cluster.
+/// Does what `decree backup` and `decree restore` do: takes a backup, and creates a new cluster from its files. Clients wait meanwhile, so
+/// that the backup has every acknowledged write. They then continue with the new cluster.
 struct ClusterRestore {
     let admin: Operator
     let program: Program
@@ -27,7 +27,7 @@ struct ClusterRestore {
             node.isAway = true
             node.stop(power: false)
         }
-        // Nothing of the former cluster is on its way after this time.
+        // After this time, no message of the former cluster is in flight.
         try program.sleep(.milliseconds(3_000))
         simulation.forget(group: simulation.ordinal(of: ClusterDescription.mapID), after: .none, adding: [])
         for (shard, file) in zip(map.shards, files) { try restore(shard, of: map, from: file) }
@@ -40,7 +40,7 @@ struct ClusterRestore {
         }
     }
 
-    /// The only shard of a cluster may be copied from a node that is behind.
+    /// Retries until a backup has every chosen slot. The only shard of a cluster may be copied from a node that is behind.
     private func backUp(_ map: ClusterDescription) throws -> [SimulatedBackup.File] {
         let chosen: [Slot] = map.shards.map { simulation.chosen[simulation.ordinal(of: $0.id)].lastSlot }
         var files: [SimulatedBackup.File] = []
@@ -85,7 +85,8 @@ struct ClusterRestore {
 }
 
 extension Simulation {
-    /// A new group begins with the former one's log up to `cut`, and the backup's own entries. Without a cut it begins empty.
+    /// Resets the checks for a new group, whose log is the former one's up to `cut`, followed by the backup's own entries. Without a cut it
+    /// begins empty.
     func forget(group ordinal: Int, after cut: Slot, adding added: [Entry]) {
         if cut == .none { for node in nodes { node.removeReplica(ordinal) } }
         chosen[ordinal].restore(at: cut, adding: added)

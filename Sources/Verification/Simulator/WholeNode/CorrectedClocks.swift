@@ -1,14 +1,14 @@
 import DecreePaxos
 import DecreeVirtualWorld
 
-/// All clocks are set back by hours, and an operator sends `DECREE RESETCLOCK` while clients write and a leader fails. No expired key comes back,
-/// all others keep their TTLs, and absolute times are right again, also after a restart of all nodes.
+/// All clocks are set back by hours, and an operator sends `DECREE RESETCLOCK` while clients write and a leader fails. No expired key comes
+/// back, all others keep their TTLs, and absolute times are right again, also after a restart of all nodes.
 struct CorrectedClocks {
     let program: Program
 
     private static let errorMilliseconds: Int64 = 8 * 3_600_000
     private static let lifetime: Int = 600_000
-    /// Covers the time of a request, and the differences between right clocks.
+    /// The tolerance in milliseconds, for a request's duration and the differences between correct clocks.
     private static let margin: Int = 1_500
 
     private var simulation: Simulation { program.simulation }

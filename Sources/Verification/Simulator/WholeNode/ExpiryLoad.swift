@@ -1,6 +1,6 @@
 import DecreePaxos
 
-/// A cache writes 4,000 new keys a second, each with a short TTL. The shard must not store more than those of one second.
+/// A cache writes 4,000 new keys a second, each with a short TTL. The shard must not store more than one second's worth of keys.
 struct ExpiryLoad {
     let program: Program
 

@@ -2,15 +2,15 @@ import DecreePaxos
 
 /// A feature that works alone, and may fail in combination with another one.
 enum Feature: Int, CaseIterable {
-    // Of a request.
+    // Features of a request.
     case string, hash, set, sortedSet, list, stream, computed, keyExpiry, fieldExpiry, database, transaction, watch, script, function
     case pipeline, blocking, localRead, allKeys, dump, user, sizeLimit
-    // Of the node that takes a request.
+    // Features of the node that receives a request.
     case staleMap, witness, noReplica, olderLevel, restored
-    // Of what happens to a shard meanwhile.
+    // Events that happen to a shard meanwhile.
     case split, secondSplit, merge, move, snapshot, crash, networkFault, diskFault, clockFault
 
-    /// The features that a command has by its name.
+    /// The features that a command's name implies.
     static func of(_ command: [String]) -> [Feature] {
         switch command[0] {
         case "PFADD", "PFCOUNT", "GEOADD", "GEOHASH", "GEOSEARCH": [.computed]
@@ -36,8 +36,8 @@ enum Feature: Int, CaseIterable {
     }
 }
 
-/// Records when each feature was at work on which keys. Two features meet if their times overlap on one family of keys, which lies in one
-/// shard. A request counts only if it was carried out, or refused for the reason that its client expected.
+/// Records when each feature was in use on which keys. Two features *meet* if their times overlap on one family of keys, which lies in one
+/// shard. A request counts only if it was executed, or refused for the reason that its client expected.
 struct FeatureOverlaps {
     private struct Interval {
         let features: [Feature]
@@ -50,7 +50,7 @@ struct FeatureOverlaps {
 
     init(familyCount: Int) { intervals = Array(repeating: [], count: familyCount) }
 
-    /// Nil stands for all families.
+    /// Records an interval in which the features were in use. Nil for `families` means all.
     mutating func add(_ features: [Feature], families: [Int]?, from start: Instant, to end: Instant) {
         for family in families ?? Array(intervals.indices) {
             intervals[family].append(Interval(features: features, start: start, end: end))

@@ -1,13 +1,13 @@
 import DecreeCFiber
 
-/// Code that blocks, on the simulation's one thread. It has a stack of its own, and runs only while an event resumes it.
+/// A coroutine for blocking code on the simulation's one thread. It has its own stack, and runs only while an event resumes it.
 final class Fiber {
     private var context: OpaquePointer?
     /// Nil once it has ended.
     private var body: (() -> Void)?
     private static let stackBytes = 2 << 20
 
-    /// The owner has to run `body` to its end. Otherwise nothing releases what its stack holds.
+    /// The owner must run `body` to its end. Otherwise the objects on its stack leak.
     init(_ body: @escaping () -> Void) {
         self.body = body
         context = FiberCreate(
@@ -20,7 +20,7 @@ final class Fiber {
 
     deinit { FiberDestroy(context) }
 
-    /// Returns when the fiber suspends itself or ends.
+    /// Runs the fiber until it suspends itself or ends.
     func resume() { withExtendedLifetime(self) { if body != nil { FiberResume(context) } } }
 
     func suspend() { FiberSuspend(context) }

@@ -72,7 +72,7 @@ final class Operator {
 
     // MARK: The map
 
-    /// Some nodes are told at once, some find the map by themselves, and some miss it for a while.
+    /// Writes the next map. Some nodes are told immediately, some find it by polling, and some miss it for a while.
     private func writeNextMap() throws {
         let epoch = whole.epoch + 1
         let stored: ClusterMap = whole.plan.storedMap(epoch)
@@ -103,7 +103,7 @@ final class Operator {
     /// What the next map removes.
     private var removals: ShardRemovals { ShardRemovals(from: map, to: whole.plan.maps[whole.epoch + 1]) }
 
-    /// The split may be quicker. Then it is finished, and the last map is never written.
+    /// Starts a split, and tries to cancel it. If it is too late for that, the split is finished, and the last map is never written.
     private func callOff(_ ordinal: Int) throws {
         try apply(splits: [ordinal], until: program.now + program.random.milliseconds(0...1_500))
         var refusal: QueryError?
@@ -137,21 +137,21 @@ final class Operator {
         let record = ChangeRecord(whole, splits: splits, move: move, merge: merge)
         try insist("decree apply does not end (\(lastLine))", allowing: splits.isEmpty && merge == nil ? .zero : whole.furtherSplitTime) {
             let isDone = try program.now >= end || advance(&changes, try status(), record)
-            // It does not wait for a node that is away. An operator runs it again, so that the node removes its replica.
+            // `decree apply` does not wait for a node that is away. An operator runs it again, so that the node removes its replica.
             return isDone && move.map { ordinal in leaving.allSatisfy { $0.process?.opensAtStart(ordinal) == false } } ?? true
         }
         for thread in stalled { thread.isStalled = false }
         record.finish()
     }
 
-    /// Returns true if there was nothing left to do.
+    /// Runs one round of `ShardChanges`. Returns true if there was nothing left to do.
     private func advance(_ changes: inout ShardChanges, _ status: ClusterStatus, _ record: ChangeRecord) throws -> Bool {
         record.note(splitting: changes.keyMoves(status).map(\.shard))
         let second = Int(program.now.nanoseconds / 1_000_000_000)
         return try asking(onSuccess: record.note(accepted:)) { changes.advance(status, at: second, ask: $0) } == nil
     }
 
-    /// Lends production code a way to the nodes. That code does not throw, so the end of the run is thrown afterwards.
+    /// Gives production code a closure that sends commands to the nodes. That code can't throw, so `Program.Ended` is rethrown afterwards.
     private func asking<Value>(onSuccess: @escaping ([String]) -> Void = { _ in }, _ body: (ShardChanges.Ask) -> Value) throws -> Value {
         var ended: (any Error)?
         let value: Value = body { name, words, _ in
@@ -179,7 +179,7 @@ final class Operator {
         return map.nodes(of: former).filter { !map.nodes(of: shard).contains($0) }.map(simulation.node)
     }
 
-    /// The nodes answer one after the other, so their statuses are of different moments.
+    /// One node's status. The nodes answer one after the other, so their statuses are from different moments.
     private func status(of node: SimulatedNode) throws -> Result<StatusDocument, QueryError> {
         try program.sleep(milliseconds: 0...30)
         guard let process = node.activeProcess, let host = process.host else { return .failure(QueryError("no answer")) }

@@ -27,7 +27,7 @@ final class Program {
     var simulation: Simulation { run.simulation }
     var now: Instant { simulation.now }
 
-    /// Lets a program that waits look at its condition again.
+    /// Wakes a waiting program, so that it checks its condition again.
     func wake() { fiber?.resume() }
 
     func end() {
@@ -36,7 +36,7 @@ final class Program {
         fiber = nil
     }
 
-    /// Returns false if the time has passed first. The condition is tested at each `wake`.
+    /// Waits until `condition` holds, and returns false on timeout. The condition is tested at each `wake`.
     func wait(atMost span: TimeSpan, until condition: () -> Bool) throws -> Bool {
         let deadline = now + span
         if !condition() { simulation.after(span) { [weak self] in self?.wake() } }

@@ -9,11 +9,12 @@ struct Request {
         case plain
         case transaction, script, loadedScript, function
         case scriptInTransaction
-        /// A script that may use keys of several shards. A node takes it out of its pipeline, so the other scripts have another text.
+        /// A script that may use keys of several shards. A node takes such a script out of its pipeline, so its text differs from the other
+        /// scripts'.
         case crossShardScript
         /// A script that seldom writes, so that nodes try it as a read.
         case readingScript
-        /// It begins with a command that concerns no keys.
+        /// A transaction that begins with a keyless command.
         case transactionWithEcho
 
         var isScripted: Bool { self != .plain && self != .transaction && self != .transactionWithEcho }
@@ -22,16 +23,16 @@ struct Request {
     let way: Way
     let keys: [String]
     let commands: [[String]]
-    /// Those that the commands and the way do not show.
+    /// Further features, which the commands and `way` do not imply.
     var features: [Feature] = []
     /// Parts of the errors that the client expects, besides those that any request may get during faults.
     var expectedErrors: [String] = []
-    /// The bytes of the word `payloadWord`. Other words are text.
+    /// The bytes that are sent in place of `payloadWord`. All other words are text.
     var payload: [UInt8] = []
 
     static let payloadWord = "<payload>"
 
-    /// Calls each command of ARGV, which has the number of its words before it.
+    /// A script that calls each command in ARGV. Each command is preceded by its number of words.
     private static let callEach = """
         local replies, at = {}, 1
         while at <= #ARGV do
@@ -41,7 +42,7 @@ struct Request {
         end
         return replies
         """
-    /// A node takes shortcuts for a script that it has never seen write.
+    /// A read-only script. A node takes shortcuts for a script that it has never seen write.
     static let readingScript: String = "return redis.call('MGET', unpack(KEYS))[1]"
     static let loadedScript = "-- loaded\n" + callEach
     static let library = "#!lua name=ways\nredis.register_function('each', function(KEYS, ARGV)\n\(callEach)\nend)"
@@ -103,13 +104,13 @@ struct Request {
         Reply.strings(command.map { $0 == Self.payloadWord ? payload : Array($0.utf8) }).bytes(as: .resp2)
     }
 
-    /// One value for each command, from the replies to everything that was sent. An error of the whole request stands alone. Nil if a watched
-    /// key has changed.
+    /// Extracts one value for each command from the replies to everything that was sent. If the whole request failed, returns only its
+    /// error. Nil if a watched key has changed.
     func values(from replies: [Reply]) -> [Reply]? {
         if let error = replies.first(where: { $0.errorText != nil }) { return [error] }
         guard way != .plain, let last = replies.last else { return replies }
         guard case .array(let values) = last else { return nil }
-        // Any other first reply stays, and is one too many.
+        // Any other first reply is kept, so that the caller finds one value too many.
         if way == .transactionWithEcho, values.first?.text == "echo" { return Array(values.dropFirst()) }
         guard way == .scriptInTransaction, case .array(let inner)? = values.first else { return values }
         return inner
@@ -120,9 +121,9 @@ struct Request {
 struct Response {
     enum Fate {
         case done
-        /// It has not happened, and never will.
+        /// The request had no effect, and never will.
         case refused
-        /// It may have happened, or may still happen.
+        /// The request may have taken effect, or may still do so.
         case unknown
     }
 
@@ -130,7 +131,7 @@ struct Response {
     /// One for each command, if the request is done.
     var values: [Reply] = []
     var error: String?
-    /// `EXEC` has answered null.
+    /// Whether `EXEC` answered null.
     var isAborted = false
     let sentAt: Instant
     let answeredAt: Instant

@@ -11,7 +11,7 @@ import DecreeStatus
 import DecreeStorage
 import DecreeVirtualWorld
 
-/// Takes a backup with the production `ShardCopies`, over client connections and onto a disk of its own. `BackupCheck` judges it.
+/// Takes a backup with the production `ShardCopies`, over client connections and onto a disk of its own. `BackupCheck` verifies it.
 struct SimulatedBackup: BackupSource {
     struct File {
         let copy: ShardCopies.Copy
@@ -19,16 +19,17 @@ struct SimulatedBackup: BackupSource {
     }
 
     let program: Program
-    /// A follower asks too often to pause between its requests.
+    /// Whether to skip the pause before `END` requests, which a log follower sends too often for that.
     var isHurried: Bool = false
 
-    /// A replica that is removed meanwhile never answers. The real limit would outlast a run.
+    /// The timeout for an answer. A replica that is removed meanwhile never answers, and the real timeout would outlast a run.
     private static let answerSecondsMax: Int = 5
 
     private var simulation: Simulation { program.simulation }
     private var map: ClusterDescription { program.run.plan.maps[program.run.epoch] }
 
-    /// One file for each shard. Nil if `decree backup` gives up and says so, or if the cluster was restored meanwhile.
+    /// Takes a backup, with one file for each shard. Nil if `decree backup` reports that it gave up, or if the cluster was restored
+    /// meanwhile.
     func take() throws -> [File]? {
         let wasRestored: Bool = program.run.isRestored
         let chosenBefore: [Slot] = simulation.chosen.map(\.lastSlot)
@@ -82,7 +83,8 @@ struct SimulatedBackup: BackupSource {
         var requests: RequestPipeline = requests
         var unsent: [[String]] = requests.takeRequestsToSend()
         let kind: String = unsent[0][2]
-        // Transactions begin and end between two requests, so that the shards' snapshots and ends are of different moments.
+        // Pause, so that transactions begin and end between two requests. The shards' snapshots and log ends are then from different
+        // moments.
         if kind != "READ", !isHurried || kind != "END" { try program.sleep(milliseconds: 0...program.random.pick([0, 30, 400])) }
         guard let node = map.nodes.first(where: { $0.client.description == client }), let process = simulation.node(node.id).process else {
             return QueryError("no connection")

@@ -10,7 +10,8 @@ import DecreeStatus
 import DecreeStorage
 import DecreeVirtualWorld
 
-/// Follows the logs with the production `LogFollower`, beside all faults, splits and merges, and restores instants of them. `BackupCheck` judges each.
+/// Follows the logs with the production `LogFollower` during all faults, splits and merges, and restores points in time from them.
+/// `BackupCheck` verifies each restore.
 struct SimulatedFollower {
     let program: Program
 
@@ -41,13 +42,13 @@ struct SimulatedFollower {
         }
     }
 
-    /// One generation.
+    /// Follows the logs for one generation, and checks restores from it.
     private func follow(_ environment: StorageEnvironment, while applying: Program) throws {
         let source = SimulatedBackup(program: program, isHurried: true)
         var known: ClusterDescription = map
         func make(_ manifest: FollowManifest?) throws -> LogFollower {
             LogFollower(manifest, in: Self.directory, source, try source.status(), environment: environment) { status, _ in
-                // A real node gives its file only if that has the shards of the status.
+                // A real node returns its cluster file only if that has the same shards as the status.
                 guard let found = program.run.plan.maps[...program.run.epoch].last(where: { $0.shards.map(\.name) == status.shardNames })
                 else { return nil }
                 known = found
@@ -57,7 +58,7 @@ struct SimulatedFollower {
         var follower: LogFollower = try make(nil)
         try follower.copySnapshots(askingFirst: program.random.pick(map.nodes).client.description) {}
         var complete: [Slot]?
-        // A time at which a round was over, and what had been applied before it.
+        // For each round: when it ended, and what had been applied before it.
         var rounds: [(time: UInt64, applied: [Slot])] = []
         var appliedBy: [UInt64: [Slot]] = [:]
         following: while !applying.isFinished {
@@ -71,7 +72,7 @@ struct SimulatedFollower {
             case .broken: break following
             }
             try program.sleep(milliseconds: 20...400)
-            // A follower that is killed goes on from its last manifest.
+            // A follower that is killed continues from its last manifest.
             if complete != nil, program.random.isTrue(perMille: 50) { follower = try make(follower.written) }
         }
         guard let complete, !program.run.isRestored else { return }
@@ -102,7 +103,7 @@ struct SimulatedFollower {
         if held.until < written.until { simulation.count("copy of a follower restored") }
     }
 
-    /// Leaves what a copy has that was taken while the logs grew.
+    /// Truncates some logs, as in a copy of the directory that was taken while they grew.
     private func shortenLogs(_ files: any StorageFileSystem) throws {
         for name in try files.names(in: Self.directory).sorted() where name.hasSuffix(".log") && program.random.isTrue(perMille: 300) {
             let path: String = "\(Self.directory)/\(name)"
@@ -113,7 +114,8 @@ struct SimulatedFollower {
         }
     }
 
-    /// Some lie at a step of a split or a merge, or at a flush. The clocks differ, so an instant by their stamps cuts through both.
+    /// Draws restore points. Some lie at a step of a split or a merge, or at a flush. The shards' clocks differ, so a point chosen by their
+    /// stamps cuts through such an operation.
     private func instants(of manifest: FollowManifest) -> [RestorePoint] {
         var all: [RestorePoint] = []
         var moves: [RestorePoint] = []
@@ -144,7 +146,7 @@ struct SimulatedFollower {
         return step.id
     }
 
-    /// Before a flush, each shard has to end at its own part of that one, however near another flush is.
+    /// Checks a restore to just before a flush: each shard must end at its own part of that flush, however close another flush is.
     private func checkEnds(_ rewind: Rewind, of manifest: FollowManifest, at point: RestorePoint) throws {
         func entries(_ shard: String) -> [Entry?] { simulation.chosen[simulation.ordinal(of: ShardID(name: shard))].entries }
         guard case .before(let name) = point, let id = Self.preparedFlush(entries(name.shard ?? "")[Int(name.slot.rawValue) - 1]) else {
@@ -158,7 +160,7 @@ struct SimulatedFollower {
         simulation.count("instant before a flush")
     }
 
-    /// Returns the last slot that the point allows in each shard.
+    /// Restores to `point`, and checks the result. Returns the last slot that the point allows in each shard.
     @discardableResult private func check(
         _ manifest: FollowManifest, of cluster: ClusterDescription, at point: RestorePoint, chosenBefore: [Slot],
         _ environment: StorageEnvironment
@@ -169,7 +171,7 @@ struct SimulatedFollower {
             rewind = try Rewind(
                 try FollowedGeneration(manifest, in: Self.directory).shards(environment: environment, path: path), of: cluster, to: point)
         } catch let error as ExitFailure where point != .end && error.description.contains(/reaches back only|name a later instant/) {
-            // The instant lies among the snapshots.
+            // The point is too early: it lies between the times of the snapshots.
             return []
         }
         let copies: [BackupCheck.Copy] = rewind.cut.sorted { $0.key < $1.key }.map {

@@ -22,7 +22,7 @@ final class SimulatedGateway {
     private let wallClock: @Sendable () -> UInt64
     private let random: @Sendable () -> UInt64
 
-    /// The embedded loop does not say when its next timer is due.
+    /// The polling interval. The embedded loop does not say when its next timer is due.
     private static let tick = TimeSpan.milliseconds(4)
 
     init(_ process: NodeProcess) {
@@ -88,7 +88,7 @@ final class SimulatedGateway {
         return channel
     }
 
-    /// The process has ended.
+    /// Closes everything once the process has ended.
     func release() {
         scriptThread.end()
         for channel in channels where channel.isActive { channel.close(promise: nil) }
@@ -99,7 +99,7 @@ final class SimulatedGateway {
     }
 }
 
-/// Takes what the gateway writes to a client.
+/// Passes what the gateway writes to the client's socket.
 private final class SocketHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer

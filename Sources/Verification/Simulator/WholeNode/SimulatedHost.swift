@@ -18,7 +18,7 @@ final class SimulatedHost {
     private let replicas: SimulatedReplicas
     let mapDriver: SimulatedMapDriver
 
-    /// The process has opened the files of its replicas.
+    /// The process must already have opened the files of its replicas.
     init(_ process: NodeProcess, plan: ClusterPlan) {
         self.process = process
         simulation = process.simulation

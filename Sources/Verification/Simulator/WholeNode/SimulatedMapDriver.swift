@@ -14,9 +14,9 @@ final class SimulatedMapDriver {
     private let shards: ShardHost
     private let table: GroupTable
     private var poller: MapPoller
-    /// The node handles one map at a time. The first of these is the one that it is adopting.
+    /// The maps to adopt, one at a time. The first is being adopted now.
     private var queue: [ClusterMap] = []
-    /// The epoch of the map by which commands are routed. It follows that of the node's copy at the end of an adoption.
+    /// The epoch of the map by which commands are routed. It catches up with the node's own epoch at the end of an adoption.
     private(set) var routedEpoch: Int
 
     private static let missedPollInterval: TimeSpan = .milliseconds(200)
@@ -33,7 +33,7 @@ final class SimulatedMapDriver {
 
     private var node: SimulatedNode { process.node }
 
-    /// A node that has the plan's last map stops polling, so that the map's group comes to rest.
+    /// Schedules the next poll. A node that has the plan's last map stops polling, so that the map's group becomes idle.
     func poll(after span: TimeSpan) {
         after(span) { driver in
             guard driver.node.epoch + 1 < driver.plan.maps.count else { return driver.shards.mapIsKnown(isDirectoryClaimed: true) }
@@ -42,7 +42,7 @@ final class SimulatedMapDriver {
         }
     }
 
-    /// A poll has found the map, or `decree apply` has sent it.
+    /// Queues a map that a poll found, or that `decree apply` sent.
     func found(_ map: ClusterMap) {
         queue.append(map)
         if queue.count == 1 { follow(map) }
@@ -81,7 +81,7 @@ final class SimulatedMapDriver {
         if let map = queue.first { follow(map) }
     }
 
-    /// Commands and messages arrive between two steps.
+    /// Runs the adoption's steps from `index` on. It pauses between them, so that commands and messages can arrive.
     private func carryOut(_ adoption: MapAdoption, from index: Int) {
         guard index < adoption.steps.count else { return followNext() }
         let pause: TimeSpan = node.random.span(1...500)
@@ -104,8 +104,8 @@ final class SimulatedMapDriver {
 }
 
 extension ClusterPlan {
-    /// What the map's group holds at an epoch of the plan. The rows differ where the maps do, but they are no cluster file: a node takes the
-    /// description from the plan.
+    /// What the map's group holds at an epoch of the plan. The rows differ where the maps do, but they are not a real cluster file: a node
+    /// takes the description from the plan.
     func storedMap(_ epoch: Int) -> ClusterMap {
         let map: ClusterDescription = maps[epoch]
         let shards: [ShardDescription] = map.shards + map.removedShards

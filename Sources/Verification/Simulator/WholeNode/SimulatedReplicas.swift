@@ -25,15 +25,15 @@ final class SimulatedReplicas {
         simulation = process.simulation
     }
 
-    /// The process has ended.
+    /// Drops the `ShardAccess` objects once the process has ended.
     func release() { for access in accesses { access.shard = nil } }
 
     private var node: SimulatedNode { process.node }
 
-    /// The host numbers the groups as it learns of them. The simulation has one numbering for all nodes.
+    /// Finds a shard by its ID. The host numbers the groups as it learns of them, but the simulation has one numbering for all nodes.
     private func shardProcess(of shard: ShardDescription) -> ShardProcess { process.shards[simulation.ordinal(of: shard.id)] }
 
-    /// A real node opens and deletes files on another thread, while its event loop goes on.
+    /// Runs `body` after a disk delay. A real node opens and deletes files on another thread, while its event loop continues.
     private func afterDiskDelay(_ body: @escaping () -> Void) { after(node.random.span(node.ledgerDelay) * 4, body) }
 }
 
@@ -63,7 +63,7 @@ extension SimulatedReplicas: HostPort {
         if let server = shardProcess(of: table.groups.all[ordinal]).openServer { work(server) }
     }
 
-    /// A failure of the disk ends the process, so the host never learns of one.
+    /// A disk failure ends the process, so `completion` never gets an error.
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void) {
         afterDiskDelay { [weak self] in
             guard let self else { return }
@@ -90,7 +90,7 @@ extension SimulatedReplicas: HostPort {
 
     func canSetAside(_ shard: ShardDescription) -> Bool { true }
 
-    /// No simulated operator looks at files that were set aside.
+    /// Ignores `keepsFiles`, since no simulated operator looks at files that were set aside.
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     {
         process.remove(simulation.ordinal(of: groups.all[ordinal].id))
@@ -114,7 +114,8 @@ extension SimulatedReplicas: HostPort {
     func log(_ text: String, about shard: ShardDescription) { simulation.note("\(node.id)/\(shard.name) says: \(text)") }
 }
 
-/// Lets a shard end with its process. Its unanswered commands refer to the gateway, and so to the router.
+/// Refers to a shard weakly, so that the shard is freed with its process. Its unanswered commands refer to the gateway, and so to the
+/// router.
 private final class WeakExecutor: CommandExecutor {
     private weak var target: (any CommandExecutor)?
     private let onCommand: () -> Void

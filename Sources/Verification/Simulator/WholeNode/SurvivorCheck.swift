@@ -38,7 +38,7 @@ struct SurvivorCheck {
         try FollowedGeneration(manifest, in: directory).shards(environment: environment) { "\(directory)/\($0).instant" }
     }
 
-    /// Nil if some keys were only in the part of the log that is left out.
+    /// Restores the shards to the ends of their logs. Nil if some keys were only in the part of the log that is left out.
     private func restore(_ shards: [LoggedShard]) throws -> Rewind? {
         do {
             return try Rewind(shards, of: cluster, to: .end, logsMayLag: true)

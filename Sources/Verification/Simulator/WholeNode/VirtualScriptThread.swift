@@ -7,7 +7,7 @@ import NIOCore
 /// end. So other entries are applied while a script runs.
 final class VirtualScriptThread {
     private struct Job {
-        /// Returns what is left to do on the event loop.
+        /// Runs the job, and returns its completion for the event loop.
         let run: () -> () -> Void
         let cancel: () -> Void
     }
@@ -16,7 +16,7 @@ final class VirtualScriptThread {
     private var jobs: [Job] = []
     private var fiber: Fiber?
     private var isOver = false
-    /// While this holds, the running script makes no progress, as if its thread got no processor.
+    /// While this is true, the running script makes no progress, as if its thread were not scheduled.
     var isStalled = false
     /// How often a step takes longer than a commit.
     private let slowPerMille: Int
@@ -28,7 +28,7 @@ final class VirtualScriptThread {
 
     var isBusy: Bool { fiber != nil }
 
-    /// Lets the running script find no more rows, so that it ends.
+    /// Stops the thread. The running script gets no more rows, so that it ends.
     func end() {
         isOver = true
         fiber?.resume()

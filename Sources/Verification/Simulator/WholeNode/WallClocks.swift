@@ -10,7 +10,7 @@ struct WallClocks {
 
     private static let slownessMilliseconds: Int64 = 3_000
 
-    /// A slow clock is outvoted only while the other members are up, so `mayBeSlow` is for runs without faults.
+    /// Only runs without faults may set `mayBeSlow`: a slow clock is outvoted only while the other members are up.
     init(_ nodes: [SimulatedNode], mayBeSlow: Bool, _ random: inout SeededRandom) {
         let slow = mayBeSlow && random.isTrue(perMille: 500) ? random.pick(nodes) : nil
         slow?.stampSkew -= Self.slownessMilliseconds
@@ -18,7 +18,7 @@ struct WallClocks {
         right = nodes.filter { $0 !== slow }
     }
 
-    /// Sets all clocks to the latest one, if faults have left them so far apart that a merge rightly waits for an operator.
+    /// Sets all clocks to the latest one, if faults have left them so far apart that a merge has to wait for an operator.
     static func align(in simulation: Simulation) {
         let times: [Int64] = simulation.nodes.map { Int64($0.wallClockMicroseconds / 1000) }
         guard let earliest = times.min(), let latest = times.max(), latest - earliest > ClockReset.toleratedMilliseconds else { return }
@@ -28,7 +28,7 @@ struct WallClocks {
         }
     }
 
-    /// The most by which the right clocks have differed. Two groups may take their times from different ones.
+    /// The largest difference seen so far between the correct clocks. Two groups may take their times from different clocks.
     mutating func spread() -> TimeSpan {
         let times = right.map { Int64($0.wallClockMicroseconds / 1000) }
         widestSpread = max(widestSpread, .milliseconds((times.max() ?? 0) - (times.min() ?? 0)))

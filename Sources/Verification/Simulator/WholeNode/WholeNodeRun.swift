@@ -4,7 +4,7 @@ import DecreeReplica
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// The course of a run of whole nodes, and what its programs share.
+/// Drives a whole-node run, and holds the state that its programs share.
 final class WholeNodeRun {
     unowned let simulation: Simulation
     let plan: ClusterPlan
@@ -17,11 +17,11 @@ final class WholeNodeRun {
     var isRestored = false
     /// The families of keys that a split is copying.
     var movingFamilies: Set<Int> = []
-    /// Nil unless a merge is under way.
+    /// Nil unless a merge is in progress.
     var mergeBeganAt: Instant?
     /// How much longer splits may take, because a client writes faster than they copy.
     var furtherSplitTime: TimeSpan = .zero
-    /// While this holds, clients begin no request.
+    /// While this is true, clients begin no request.
     var holdsClients = false
     /// Nil until `Request.loadedScript` is loaded.
     private(set) var scriptHash: String?
@@ -34,7 +34,7 @@ final class WholeNodeRun {
     private var faultsEndedAt = Instant.distantFuture
     private var tagCount = 0
 
-    /// For so long after the faults, and after its own start, something may keep failing.
+    /// How long an operation may keep failing after the faults have ended, or after its own start if that is later.
     private static let recoveryTime = TimeSpan.milliseconds(20_000)
     private static let furtherFaultTime: TimeSpan = .milliseconds(15_000)
 
@@ -73,13 +73,13 @@ final class WholeNodeRun {
         }
         faults.stop(down: [])
         faultsEndedAt = simulation.now
-        // Splits and moves have to end beside the load, unless the seed has drawn queues that the load fills.
+        // Splits and moves must finish under load, unless the seed drew queues so short that the load fills them.
         simulation.isUnderLoad = simulation.limits.hasUsualQueues
         finish([applying] + backingUp)
         simulation.isUnderLoad = false
         finish(clients)
         if random.isTrue(perMille: 200) { finish([start("restarter") { [unowned self] in try restartEachNode($0) }]) }
-        // By then every write that was in doubt has happened, or never will.
+        // After this, every write that was in doubt has taken effect, or never will.
         simulation.run(for: simulation.cluster.settings.requestTimeout)
         for node in simulation.nodes { finish(workloads.map { workload in start("audit") { try workload.audit($0, at: node) } }) }
         simulation.finish()
@@ -112,7 +112,7 @@ final class WholeNodeRun {
         mergeBeganAt.map { faultsEndedAt < .distantFuture && simulation.now > max($0, faultsEndedAt) + .milliseconds(2_000) } ?? false
     }
 
-    /// Programs limit their own waits.
+    /// Runs until the programs have finished. It needs no timeout, since they limit their own waits.
     private func finish(_ programs: [Program]) {
         while simulation.violations.isEmpty, !programs.allSatisfy(\.isFinished) { simulation.run(for: .milliseconds(100)) }
     }
@@ -124,12 +124,12 @@ final class WholeNodeRun {
         return program
     }
 
-    /// `body` has to return soon after the load has ended.
+    /// Starts `count` clients. `body` must return soon after the load has ended.
     func startClient(_ name: String, count: Int = 1, _ body: @escaping (Program) throws -> Void) {
         for _ in 0..<count { clients.append(start(name, body)) }
     }
 
-    /// Tests and planted bugs name lower seeds.
+    /// The lowest seed with a log follower. Tests and planted bugs rely on the runs of lower seeds.
     private static let firstFollowedSeed: UInt64 = 40_000
 
     private func startBackups(while applying: Program) -> Program {
@@ -147,7 +147,7 @@ final class WholeNodeRun {
         hasLibrary = true
     }
 
-    /// Each node is back before its peers miss it. They still have to tell it their scripts.
+    /// Restarts the nodes one by one, each before its peers notice its absence. They must still send it their scripts.
     private func restartEachNode(_ program: Program) throws {
         let source = "return 'kept'"
         let hash = try ClientConnection(program).insist(Request(keyless: ["SCRIPT", "LOAD", source])).value.text ?? ""
@@ -170,8 +170,8 @@ final class WholeNodeRun {
         faultsEndedAt < .distantFuture && simulation.now > max(start, faultsEndedAt) + Self.recoveryTime + more
     }
 
-    /// Whether every group has reached the newest feature level, and its running members know that: a node judges by its own replica.
-    /// A group that begins later goes there at once.
+    /// Whether every group has reached the newest feature level, and its running members know that: a node goes by its own replica. A group
+    /// that is created later reaches that level immediately.
     func hasNewestLevel() -> Bool {
         if simulation.formerLevel == nil || isLevelRaised { return true }
         isLevelRaised =
@@ -187,7 +187,7 @@ final class WholeNodeRun {
         return node.isUpgraded && members.allSatisfy { $0.server.report.featureLevel == .newest }
     }
 
-    /// A word that no other call returns.
+    /// A unique word with this prefix.
     func newTag(_ prefix: String) -> String {
         tagCount += 1
         return "\(prefix)\(tagCount)"

@@ -3,13 +3,14 @@ import DecreeRESP
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// Time passes under the locks of transactions across shards: keys that they have read expire, and local reads must have their writes.
+/// Checks what happens while cross-shard transactions hold their locks for long: keys that they have read expire, and local reads must
+/// still see their writes.
 final class AgeingWorkload: NodeWorkload {
-    /// A transaction counts the keys that have not expired, and sets the mark.
+    /// One transaction, which counts the keys that have not expired, and sets the key `mark`.
     private final class Round {
         let keys: [String]
         let mark: String
-        /// At most so many keys were left before a reader found no mark. They expire in their order.
+        /// At most this many keys were left when a reader still found no `mark`. The keys expire in order.
         var countBefore: Int = .max
         var count: Int?
 
@@ -38,7 +39,8 @@ final class AgeingWorkload: NodeWorkload {
         return (0..<space.run.plan.familyCount).shuffled(using: &program.random).prefix(2).map { space.key(tag, family: $0) }
     }
 
-    /// Other faults seldom leave a transaction half done while its shards serve. So links of the coordinator sometimes lose only these messages.
+    /// Sometimes cuts some of the coordinator's links for only this kind of message. Other faults seldom leave a transaction half done
+    /// while its shards serve.
     private func lose(_ traffic: VirtualNetwork.Traffic, _ program: Program, _ connection: ClientConnection) {
         let simulation: Simulation = program.simulation
         guard let faults = simulation.faults, !faults.isOver, !faults.isCalm, let node = connection.node,
@@ -63,7 +65,7 @@ final class AgeingWorkload: NodeWorkload {
         try check(next, program)
     }
 
-    /// It comes just when a key expires. Soon afterwards it would wait behind the key's removal.
+    /// Reads a key just as it expires, and then `mark`. A slightly later read would wait behind the key's removal.
     private func read(_ round: Round, _ program: Program, _ connection: ClientConnection) throws {
         let index: Int = Self.keyCount - 1 - program.random.below(4)
         guard let left = try connection.send(Request(["PTTL", round.keys[index]])).value.number, left > 0 else { return }

@@ -2,8 +2,8 @@ import DecreePaxos
 import DecreeRESP
 import DecreeVirtualWorld
 
-/// Clients append unique tags to one list, string or stream, in every way and in pipelines. The value then shows which appends have
-/// happened, how often, and in which order. Reads stand anywhere in the pipelines, and some scripts append only on a condition.
+/// Clients append unique tags to one list, string or stream, with every kind of request and in pipelines. The value then shows which
+/// appends took effect, how often, and in which order. Reads may be anywhere in the pipelines, and some scripts append only on a condition.
 final class AppendWorkload: NodeWorkload {
     private enum Kind: CaseIterable { case list, string, stream }
 
@@ -16,13 +16,13 @@ final class AppendWorkload: NodeWorkload {
 
     private struct Element: Equatable {
         let tag: String
-        /// The right reply to its append: the new length, or the entry's ID.
+        /// The correct reply to its append: the new length, or the entry's ID.
         let reply: String
     }
 
     private var kind: Kind { Kind.allCases[variant % Kind.allCases.count] }
     private var key: String { space.key("log") }
-    /// Scripts read this counter too. Its writer makes them run again.
+    /// A counter that the scripts also read. Writes to it make them run again.
     private var counter: String { space.key("counter") }
     /// The tags that conditional scripts have appended.
     private var marks: String { space.key("marks") }
@@ -47,7 +47,8 @@ final class AppendWorkload: NodeWorkload {
         }
     }
 
-    /// The first append after an outage may be the work of a new leader. The deposed one does not know that yet, but only for a moment.
+    /// Reads right after the first append that follows an outage. A new leader may have made that append, and for a moment the deposed one
+    /// does not know that.
     private func readAfterOutages(_ program: Program, _ connection: ClientConnection) throws {
         while program.simulation.isUnderLoad {
             let count = acknowledged.count
@@ -78,7 +79,7 @@ final class AppendWorkload: NodeWorkload {
         Request(way, keys: [key], way.isScripted ? [command(appending: tag), ["GET", counter]] : [command(appending: tag)])
     }
 
-    /// It writes nothing while the counter is odd, or if it has run before. So one attempt may be a read, and another one a write.
+    /// A script that appends, unless the counter is odd or it has run before. So one attempt may be a read, and another one a write.
     private func conditionalRequest(appending tag: String) -> Request {
         let source = """
             if redis.call('SISMEMBER', KEYS[3], ARGV[1]) == 1 then return 'again' end
@@ -96,14 +97,14 @@ final class AppendWorkload: NodeWorkload {
         // Below feature level 3, scripts keep neither their IDs nor their order.
         let hasScripts = space.run.hasNewestLevel()
         var shared = !hasScripts ? .transaction : program.random.isTrue(perMille: 300) ? space.run.way(program) : nil
-        // After so many reads, the node is surprised by the script's next write.
+        // After this many reads, the node does not expect the script to write.
         if shared == .script {
             shared = .readingScript
             _ = try connection.send(Array(repeating: Request(["GET", counter], .readingScript), count: 8))
         }
-        // Nil stands for a read.
+        // In `tags`, nil stands for a read.
         let areReads = (0..<program.random.pick([1, 1, 2, 3, 6])).map { _ in program.random.isTrue(perMille: 300) }
-        // Only a read between two writes can find a later one when it is sent again.
+        // Only a read between two writes can see a later write when it is resent.
         let tags = (program.random.isTrue(perMille: 300) ? [false, true, false] : areReads).map { $0 ? nil : space.run.newTag("t") }
         let requests = tags.map { tag in
             guard let tag else { return Request(readCommand, shared ?? space.run.way(program)) }
@@ -131,7 +132,7 @@ final class AppendWorkload: NodeWorkload {
         }
     }
 
-    /// What every read that begins now has to find.
+    /// The tags that every read that begins now must find.
     private var visible: [String] { acknowledged + longest.map(\.tag) }
 
     private func read(_ program: Program, _ connection: ClientConnection, _ request: Request) throws {
@@ -153,7 +154,7 @@ final class AppendWorkload: NodeWorkload {
         }
     }
 
-    /// Of any two reads, one is the beginning of the other.
+    /// Checks that the value has `tags`, and that of any two reads one is a prefix of the other.
     private func check(_ value: Reply, contains tags: [String], _ program: Program) throws {
         let seen = elements(value)
         if let (one, other) = zip(seen, longest).first(where: { $0 != $1 }) {

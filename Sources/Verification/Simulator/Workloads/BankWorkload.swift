@@ -14,7 +14,7 @@ final class BankWorkload: NodeWorkload {
         return space.key(account, family: isSpread ? (accounts.firstIndex(of: account) ?? 0) % space.run.plan.familyCount : nil)
     }
 
-    /// The accounts lie in several families, and so come into several shards.
+    /// Whether the accounts are in several families, and so end up in several shards.
     private var isSpread: Bool { kind == .strings && variant >= 3 }
     private var keys: [String] { kind == .strings ? accounts.map(key) : [key("")] }
 
@@ -62,8 +62,8 @@ final class BankWorkload: NodeWorkload {
         "redis.call(\(words.map { $0.hasPrefix("(") ? $0 : "'\($0)'" }.joined(separator: ", ")))"
     }
 
-    /// A run that has read two states would be repeated, which hides what it has seen. A reply that is too large is refused at once instead,
-    /// and that error is a violation.
+    /// A script that sums the accounts. If it reads an inconsistent state, it would normally be retried, which hides that. So it then
+    /// returns an oversized reply, which is refused immediately, and that error is a violation.
     private func sumInScript() -> Request {
         let sum = accounts.map { "(tonumber(\(call(read($0)))) or 0)" }.joined(separator: " + ")
         let source = """
@@ -71,7 +71,7 @@ final class BankWorkload: NodeWorkload {
             if \(sum) ~= 0 then return string.rep('.', \(space.run.simulation.limits.gateway.commandBytesMax + 1)) end
             return 0
             """
-        // Keys that a script names are read together, before it begins.
+        // Declare only one key: declared keys are read together, before the script begins.
         return Request(script: source, keys: [keys[0]], features: Feature.of(read(accounts[0])))
     }
 

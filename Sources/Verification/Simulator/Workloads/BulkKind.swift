@@ -18,7 +18,7 @@ struct Blocks {
 
     subscript(blocks: Range<Int>) -> [String] { (blocks.lowerBound * size..<blocks.upperBound * size).map { "\($0 + 1)" } }
 
-    /// The number of elements in so many blocks.
+    /// The number of elements in this many blocks.
     func count(_ blocks: Int) -> String { "\(blocks * size)" }
 
     /// Each element twice: as a member and its score, or as a field and its value.
@@ -29,7 +29,7 @@ struct Blocks {
 enum BulkKind: CaseIterable {
     case list, set, sortedSet, hash, stream, strings
 
-    /// The last step reads `one`.
+    /// The steps for this type. The last one reads `one`.
     func steps(_ one: String, _ other: String, _ blocks: Blocks) -> [BulkStep] {
         let count: (Int) -> String = blocks.count
         let copy = BulkStep(["COPY", one, other], ["1"])

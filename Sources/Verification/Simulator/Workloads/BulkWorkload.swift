@@ -4,7 +4,7 @@ import DecreeVirtualWorld
 /// An owner sends commands that take many steps. Each adds or removes whole blocks of elements, so other clients that read and write the
 /// same keys meanwhile must never see a part of a block. The owner checks each reply, and the audit checks what is left.
 final class BulkWorkload: NodeWorkload {
-    /// Tests and planted bugs name lower seeds.
+    /// The lowest seed that runs `sortByPattern`. Tests and planted bugs rely on the runs of lower seeds.
     private static let firstPatternSeed: UInt64 = 500_000
 
     /// The keys of the latest rounds.
@@ -12,9 +12,9 @@ final class BulkWorkload: NodeWorkload {
     /// The last steps of the rounds that were carried out completely.
     private var finished: [BulkStep] = []
 
-    /// A copy, and a key that the same pipeline writes after it.
+    /// The key of a copy, and a marker key that the same pipeline writes after it.
     private var marked: (key: String, mark: String)?
-    /// The copies that were made, and those that `KEYS` did not find after their mark.
+    /// The copies that were made, and those that `KEYS` did not find after their marker was visible.
     private var kept: [String] = []
     private var unlisted: [String] = []
 
@@ -63,7 +63,7 @@ final class BulkWorkload: NodeWorkload {
         try program.expect(words.sorted() == expected.sorted(), "steps: \(step.commands[0].prefix(4)) gives \(words), and not \(expected)")
     }
 
-    /// A pattern may name any key, so the leader times this transaction under a claim on all keys.
+    /// Sorts by a pattern in a transaction. A pattern may name any key, so the leader times the transaction under a claim on all keys.
     private func sortByPattern(_ program: Program, _ connection: ClientConnection) throws {
         let key: String = space.newKey("sorted")
         let names: [String] = blocks[0..<2]
@@ -103,7 +103,7 @@ final class BulkWorkload: NodeWorkload {
             "steps: \(key) changes by \(blocks.size) elements at once, and has \(sizes)")
     }
 
-    /// A client that has seen the last write of a pipeline finds the key that an earlier one has made.
+    /// Checks that a client that has seen a pipeline's last write also finds the key that an earlier write created.
     private func checkOrder(_ program: Program, _ connection: ClientConnection) throws {
         guard let (key, mark) = marked, try connection.send(Request(["GET", mark])).value.text != nil else { return }
         let listed: Response = try connection.send(Request(keyless: ["KEYS", key]))

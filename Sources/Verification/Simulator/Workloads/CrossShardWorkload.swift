@@ -1,6 +1,6 @@
 import DecreeVirtualWorld
 
-/// Transactions and scripts append to lists of several families and read them, beside plain commands. `AppendHistory` judges.
+/// Transactions, scripts and plain commands append to lists of several families, and read them. `AppendHistory` checks the result.
 final class CrossShardWorkload: NodeWorkload {
     private var history = AppendHistory()
     private var keys: [String] { (0..<space.run.plan.familyCount).map { space.key("log", family: $0) } }

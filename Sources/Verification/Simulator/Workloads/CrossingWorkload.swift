@@ -4,7 +4,7 @@ import DecreeReplica
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// Clients work on new keys of several shards in bursts, so that they meet the short moments between the steps of a transaction.
+/// Clients work on new keys of several shards in bursts, so that they hit the short gaps between the steps of a transaction.
 final class CrossingWorkload: NodeWorkload {
     /// Keys that one client sets one after the other.
     private var chain: [String] = []
@@ -71,8 +71,8 @@ final class CrossingWorkload: NodeWorkload {
         if program.simulation.options.profile != .wan, node.id.rawValue == 1 { try meetLock(program, at: node) }
     }
 
-    /// A script among plain writes waits for a lock, and they wait with it. The decision must pass them all. A lost message may make it late
-    /// once, but not each time.
+    /// Checks that a script among plain writes gets its lock. It waits for the lock, and the writes wait with it, so the transaction's
+    /// decision must overtake them all. A lost message may delay the decision once, but not each time.
     private func meetLock(_ program: Program, at node: SimulatedNode) throws {
         let connection: ClientConnection = space.connection(program, at: node)
         var refusedCount: Int = 0
@@ -82,12 +82,12 @@ final class CrossingWorkload: NodeWorkload {
             try program.sleep(program.random.span(0...3_000))
             let script = Request(.script, keys: [keys[0]], [["APPEND", keys[0], "2"]])
             let response: Response = try connection.send([Request(["SET", keys[0] + ":", "1"]), script])[1]
-            // The prepare and the write fill a queue of two. The script is refused at once then, and meets no lock.
+            // The prepare and the write fill a queue of two. The script is then refused immediately, without waiting for a lock.
             let hasWaited: Bool = response.answeredAt - response.sentAt >= program.simulation.cluster.settings.requestTimeout / 20
             guard response.fate == .refused, hasWaited || program.simulation.limits.shard.queuedProposalsMax > 2 else { continue }
             refusedCount += 1
             try program.expect(refusedCount < 3, "locks: all is well, and scripts are refused while they wait for \(keys[0])")
-            // After a refusal no script waits for a while.
+            // After a refusal, scripts do not wait for locks for a while.
             try program.sleep(program.simulation.cluster.settings.requestTimeout)
         }
     }

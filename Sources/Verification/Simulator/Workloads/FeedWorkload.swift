@@ -1,12 +1,13 @@
 import DecreePaxos
 import DecreeReplica
 
-/// A list is capped or replaced as fast as its shard allows, while a split copies it. The split has to end, and the list to stay whole.
+/// A list is capped or replaced as fast as its shard allows, while a split copies it. The split must finish, and the list must stay intact.
 final class FeedWorkload: NodeWorkload {
     private var key: String { space.key("feed") }
-    /// In the smallest steps of long commands, one batch of a capped list would take 500 round trips.
+    /// Whether the list is replaced instead of capped. With the smallest steps of long commands, one batch of a capped list would take 500
+    /// round trips.
     private var isReplaced: Bool { variant.isMultiple(of: 2) || space.run.simulation.limits.shard.longCommandStepWorkUnitsMax < 60 }
-    /// For a capped list, more than a split copies over a long distance while it holds writes back.
+    /// The elements in a batch. For a capped list, that is more than a split copies over a long distance while it holds writes back.
     private var batchCount: Int { (isReplaced ? 2 : 16) * space.run.simulation.limits.shard.keyMoveElementsPerReadMax }
     private var isWritten: Bool = false
 

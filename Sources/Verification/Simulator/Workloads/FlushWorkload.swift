@@ -1,8 +1,8 @@
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// A client writes keys of every family into a database of its own, and empties it. The keys are gone then. The other workloads check that
-/// their databases keep theirs.
+/// A client writes keys of every family into a database of its own, flushes it, and checks that they are gone. The other workloads check
+/// that their databases keep their keys.
 final class FlushWorkload: NodeWorkload {
     private var flushed: [String] = []
 
@@ -13,7 +13,8 @@ final class FlushWorkload: NodeWorkload {
 
     override func start() {
         space.repeating(needsNewestLevel: true) { [self] program, connection in
-            // Each flush makes a merge begin again, so one that takes longer than the pause between two would never end (docs/shards.md).
+            // Each flush restarts a merge, so a merge that takes longer than the pause between two flushes would never end
+            // (docs/shards.md).
             if space.run.isMergeLate { try program.sleep { !space.run.isMergeLate || !program.simulation.isUnderLoad } }
             let keys = (0..<space.run.plan.familyCount).map { space.key(space.run.newTag("k"), family: $0) }
             let written = zip(keys, try connection.send(keys.map { Request(["SET", $0, "1"]) })).filter(\.1.isDone).map(\.0)
@@ -25,7 +26,7 @@ final class FlushWorkload: NodeWorkload {
         }
     }
 
-    /// Returns whether it is done. A split may come between `MULTI` and `EXEC`.
+    /// Flushes the database, and returns whether that succeeded. A split may happen between `MULTI` and `EXEC`.
     private func flush(_ connection: ClientConnection, _ program: Program) throws -> Bool {
         let flush = Request(keyless: ["FLUSHDB"])
         guard program.random.isTrue(perMille: 200) else {

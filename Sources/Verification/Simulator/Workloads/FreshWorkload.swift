@@ -4,12 +4,12 @@ import DecreeRESP
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// As soon as any reply has shown a change, a client at each node reads it. None may find the state from before.
+/// As soon as any reply has shown a change, a client at each node reads it. None may see the earlier state.
 final class FreshWorkload: NodeWorkload {
-    /// A number that never falls.
+    /// A number that never decreases.
     private final class Gauge {
         let database: Int
-        /// The last value of the reply is the number, times `sign`.
+        /// Builds the read. The last value of its reply is the number, times `sign`.
         let read: (Program) -> Request
         let sign: Int
         /// The highest number that a reply has shown.
@@ -25,12 +25,12 @@ final class FreshWorkload: NodeWorkload {
     }
 
     private var gauge: Gauge?
-    /// While this holds, the readers also read unasked, since a read may be the first to show the change.
+    /// While this is true, the readers also read without being notified, since a read may be the first to show the change.
     private var isChanging: Bool = false
     private var newsCount: Int = 0
     private var readers: [Program] = []
     private var addedKeyCount: Int = 0
-    /// Nil after a load has failed, since that may still replace a later version.
+    /// The library's next version. Nil after a load has failed, since that load may still replace a later version.
     private var libraryVersion: Int? = 0
 
     override func start() {
@@ -53,13 +53,13 @@ final class FreshWorkload: NodeWorkload {
         case 6, 7: try raisePair(program)
         case 8: try addKey(program)
         case 9: try replaceLibrary(program)
-        // Each flush makes a merge begin again.
+        // Each flush restarts a merge.
         case 10 where space.run.mergeBeganAt == nil: try flush(program)
         default: try expire(program)
         }
     }
 
-    /// A copy goes through the log, and may show a write that its own client still waits for.
+    /// Increments a counter. Some readers use `COPY`, which goes through the log, and may show a write before its own client has the reply.
     private func raiseCounter(_ program: Program) throws {
         let (key, copy): (String, String) = (space.key("counter"), space.key("copy"))
         let far: String = space.key("absent", family: program.random.below(space.run.plan.familyCount))
@@ -84,7 +84,7 @@ final class FreshWorkload: NodeWorkload {
         try change(next, by: Request(write, space.run.way(program)), program) { $0.number }
     }
 
-    /// Two counters, which may be in two shards, are always equal.
+    /// Increments two counters together. They may be in two shards, and must always be equal.
     private func raisePair(_ program: Program) throws {
         let keys: [String] = [space.key("pair"), space.key("pair", family: (space.family + 1) % space.run.plan.familyCount)]
         let next = Gauge(in: space.database) { [space] reader in
@@ -97,7 +97,7 @@ final class FreshWorkload: NodeWorkload {
 
     private func addKey(_ program: Program) throws {
         let next = Gauge(in: WorkloadKind.countedDatabase) { _ in Request(keyless: ["DBSIZE"]) }
-        // A split that has begun at an older feature level counts its keys twice.
+        // A split that began at an older feature level counts its keys twice.
         next.trustsReads = space.run.simulation.formerLevel == nil
         try change(next, by: Request(["SET", space.newKey("k"), "1"]), program) { _ in
             addedKeyCount += 1
@@ -187,7 +187,8 @@ final class FreshWorkload: NodeWorkload {
         if gauge.trustsReads { show(number * gauge.sign, of: gauge) }
     }
 
-    /// No key of this database is deleted. So its count falls only if moving keys have counted twice, or now count nowhere.
+    /// Checks that `DBSIZE` never decreases. No key of this database is deleted, so it could only do so if moving keys were counted twice
+    /// or not at all.
     private func countDuringMoves(_ program: Program) throws {
         let connection = ClientConnection(program, database: WorkloadKind.countedDatabase)
         _ = try connection.send(Request(["SET", space.newKey("k"), "1"]))
@@ -201,7 +202,7 @@ final class FreshWorkload: NodeWorkload {
         }
     }
 
-    /// A backup ends there, so that slot has to cover every write that may have been acknowledged.
+    /// Checks `DECREE LOG END`. A backup ends at that slot, so it must cover every write that may have been acknowledged.
     private func findLogEnd(_ program: Program, _ connection: ClientConnection) throws {
         let map: ClusterDescription = space.run.plan.maps[space.run.epoch]
         guard let index = map.ordinal(owning: Array(space.key("").utf8)), !space.run.holdsClients else { return }

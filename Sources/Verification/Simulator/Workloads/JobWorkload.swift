@@ -8,11 +8,11 @@ final class JobWorkload: NodeWorkload {
 
     private var kind: Kind { Kind.allCases[variant % Kind.allCases.count] }
     private var key: String { space.key("queue") }
-    /// Nil while the job's push is under way.
+    /// The fate of each job's push. Nil while the push is in flight.
     private var pushes: [String: Response.Fate?] = [:]
     private var acknowledged: [String] = []
     private var taken: Set<String> = []
-    /// How many jobs may have been taken by requests that have no answer, or whose answer leaves it open.
+    /// How many jobs may have been taken by requests with no answer, or an indeterminate one.
     private var unseenMax = 0
     private var isReady = false
 
@@ -103,7 +103,7 @@ final class JobWorkload: NodeWorkload {
             left <= 0, "jobs: \(request.commands[0][0]) finds nothing in \(key), which had at least \(left) jobs all the time")
     }
 
-    /// Returns whether the response has a job.
+    /// Records the jobs in the response, and returns whether there were any.
     private func note(_ response: Response, _ program: Program) throws -> Bool {
         let jobs = response.value.words.filter { $0.hasPrefix("job") }
         for job in jobs {

@@ -5,7 +5,7 @@ final class JoinWorkload: NodeWorkload {
     private var keys: [String] { [0, space.run.plan.familyCount - 1].map { space.key("set", family: $0) } }
     private var isFilled: Bool = false
 
-    /// Each set has too many to come with its row, or with the first page that is read ahead. A shared one is the last.
+    /// The members. Each set has too many to be read with its row, or with the first page of read-ahead. The last member is a shared one.
     private static let members: Range<Int> = 0..<300
     private static let shared: [String] = members.filter { $0.isMultiple(of: 11) }.map { "\($0)" }
 

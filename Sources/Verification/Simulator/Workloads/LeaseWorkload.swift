@@ -2,13 +2,13 @@ import DecreePaxos
 import DecreeSharding
 import DecreeVirtualWorld
 
-/// Clients renew the TTL of a key, or of fields, in time. What they renew lives on, and no node announces it as expired. The check at
-/// the end of the run finds leases that do not expire.
+/// Clients renew the TTL of a key, or of fields, in time. What they renew must not expire, and no node may announce it as expired. The
+/// check at the end of the run finds leases that do not expire.
 final class LeaseWorkload: NodeWorkload {
-    /// Until when each key lives, if no clock has an error. A client gives a key up once that time has passed.
+    /// When each key expires, if all clocks are exact. A client abandons a key once that time has passed.
     private var livesUntil: [String: Instant] = [:]
 
-    /// A new leader may have learnt the group's time late.
+    /// An allowance for a new leader that learnt the group's time late.
     private static let delay: TimeSpan = .milliseconds(200)
 
     override func start() {

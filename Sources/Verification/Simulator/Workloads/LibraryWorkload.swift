@@ -1,6 +1,6 @@
 import DecreeVirtualWorld
 
-/// A client replaces a function library again and again. Every shard then has the new version, also one whose keys are just arriving.
+/// A client replaces a function library repeatedly. Every shard must then have the new version, even one whose keys are just arriving.
 final class LibraryWorkload: NodeWorkload {
     private var version = 0
     private var acknowledged: Int?

@@ -1,13 +1,13 @@
 import DecreeVirtualWorld
 
-/// Commands of a pipeline that share a shard, and no key, keep their order, also if they use other shards too.
+/// Commands of a pipeline that share a shard but no key keep their order, even if they also use other shards.
 ///
-/// A writer sends a pipeline whose steps each make a key in one family. A reader of these keys finds none without those of the earlier steps.
-/// A second writer raises a counter there, which never falls within a pipeline of reads.
+/// A writer sends a pipeline whose steps each create a key in one family. A reader must never find one of these keys without those of the
+/// earlier steps. A second writer increments a counter there, which must never decrease within a pipeline of reads.
 final class OrderWorkload: NodeWorkload {
-    /// The keys of the pipeline that is under way.
+    /// The keys of the pipeline in flight.
     private var marks: [String] = []
-    /// Which of them existed together.
+    /// For each read: which of `marks` existed.
     private var sightings: [[Bool]] = []
     private var counter: String { space.key("counter") }
 

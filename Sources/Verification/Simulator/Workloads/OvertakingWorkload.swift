@@ -1,14 +1,15 @@
 import DecreeRESP
 import DecreeVirtualWorld
 
-/// A read that waits for a write, or goes to the leader, is not passed by the later reads of its pipeline.
+/// A read that waits for a write, or goes to the leader, must not be overtaken by the later reads of its pipeline.
 ///
-/// Each read has a counter, which never falls. Some also name a key that is written or locked all the time, or one that is about to expire.
+/// Each read includes a counter that never decreases. Some also name a key that is written or locked all the time, or one that is about to
+/// expire.
 final class OvertakingWorkload: NodeWorkload {
     private var counter: String { space.key("counter") }
     private var busy: String { space.key("busy") }
     private var expiring: String { space.key("expiring") }
-    /// The load lasts as long as the operator works, and these clients would slow a long run down.
+    /// Limits the rounds. The load lasts as long as the operator works, and these clients would slow a long run down.
     private var roundsLeft: Int = 500
 
     override func start() {

@@ -5,7 +5,7 @@ import DecreeShardState
 /// A client writes one hot pair of keys in two shards, in pipelines. The writes keep their order, and share their prepares.
 final class PairWorkload: NodeWorkload {
     private var keys: [String] { [0, space.run.plan.familyCount - 1].map { space.key("hot", family: $0) } }
-    /// After a write whose fate is unknown, the keys may get its value at any time.
+    /// False after a write with an unknown outcome, since the keys may then get its value at any time.
     private var isCertain: Bool = true
 
     private static let depth: Int = 8

@@ -1,8 +1,8 @@
 import DecreeRESP
 import DecreeVirtualWorld
 
-/// A client sends a write across shards, and right behind it a read or a write of one of its keys. Neither may pass the first,
-/// and `KEYS` lists the keys as soon as the write is answered.
+/// A client sends a cross-shard write, directly followed by a read or a write of one of its keys. Neither may overtake the first, and
+/// `KEYS` must list the keys as soon as the write is answered.
 final class PipelineWorkload: NodeWorkload {
     override func start() {
         space.repeating(needsNewestLevel: true) { [self] program, connection in

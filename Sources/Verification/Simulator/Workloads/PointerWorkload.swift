@@ -1,11 +1,11 @@
 import DecreeVirtualWorld
 
-/// No command of a pipeline passes an earlier one that waits for a transaction across shards.
+/// No command of a pipeline may overtake an earlier one that waits for a cross-shard transaction.
 ///
 /// A pipeline stores a new version, points at it, and then deletes the former one, all in one shard. Scripts that also use another shard
 /// lock the pointer, and only then learn which version to read. They have to find it.
 final class PointerWorkload: NodeWorkload {
-    /// Tests and planted bugs name lower seeds.
+    /// The lowest seed with this workload. Tests and planted bugs rely on the runs of lower seeds.
     static let firstSeed: UInt64 = 400_000
     private static let follow = """
         redis.call('GET', KEYS[2])
@@ -43,7 +43,7 @@ final class PointerWorkload: NodeWorkload {
         isPublished.append(try connection.send(requests, spacing: spacing).allSatisfy(\.isDone))
     }
 
-    /// A version may be missing if its own write has failed, or that of the next pointer.
+    /// Checks the missing versions. One may be missing only if its own write failed, or that of the next pointer.
     private func check(_ program: Program) throws {
         for number in missing.sorted() where number + 1 < isPublished.count && isPublished[number] && isPublished[number + 1] {
             try program.fail("order: a script finds that \(space.key("current")) names the deleted version \(number)")

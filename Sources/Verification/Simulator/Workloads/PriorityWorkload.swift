@@ -1,7 +1,7 @@
 import DecreeVirtualWorld
 
-/// Workers of one node take jobs from two queues in different shards. Each job is taken once, and one of the second queue only while the
-/// first may be empty.
+/// Workers of one node take jobs from two queues in different shards. Each job must be taken once, and a job of the second queue only while
+/// the first may be empty.
 final class PriorityWorkload: NodeWorkload {
     private var keys: [String] {
         let families: [Int] = [0, space.run.plan.familyCount - 1]
@@ -9,10 +9,10 @@ final class PriorityWorkload: NodeWorkload {
     }
 
     private var isList: Bool { variant.isMultiple(of: 2) }
-    /// For each queue.
+    /// The jobs whose pushes were acknowledged, for each queue.
     private var acknowledged: [Set<String>] = [[], []]
     private var taken: Set<String> = []
-    /// How many jobs may have been taken by requests that have no answer, or whose answer leaves it open.
+    /// How many jobs may have been taken by requests with no answer, or an indeterminate one.
     private var unseenMax: Int = 0
 
     override func start() {

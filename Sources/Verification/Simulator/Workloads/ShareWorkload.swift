@@ -1,12 +1,12 @@
 import DecreeRESP
 import DecreeVirtualWorld
 
-/// Writes that share an entry behave as if each had its own. A client sends pipelines of short writes to keys of all families, while a rival
-/// locks some of those keys without changing them.
+/// Writes that share an entry behave as if each had its own. A client sends pipelines of short writes to keys of all families, while a
+/// rival locks some of those keys without changing them.
 ///
 /// Each pipeline appends rising numbers to lists. A list has each acknowledged number once and in order, and no refused one.
 final class ShareWorkload: NodeWorkload {
-    /// Tests and planted bugs name lower seeds.
+    /// The lowest seed with this workload. Tests and planted bugs rely on the runs of lower seeds.
     static let firstSeed: UInt64 = 300_000
     private static let numbersMax = 1500
 
@@ -27,7 +27,7 @@ final class ShareWorkload: NodeWorkload {
         let keys = (0..<program.random.pick([2, 6, 12, 12, 70])).map { _ in program.random.pick(lists) }
         pushes += keys.map { ($0, .unknown) }
         var requests = zip(first..., keys).map { Request(["RPUSH", $1, "\($0)"]) }
-        // A command that fails must leave its neighbours alone.
+        // A command that fails must not affect the others in its entry.
         let text = space.key("text")
         requests.insert(contentsOf: [Request(["SET", text, "x"]), Request(["INCR", text]).expecting("not an integer")], at: 1)
         var responses = try connection.send(requests)
@@ -42,7 +42,7 @@ final class ShareWorkload: NodeWorkload {
         }
     }
 
-    /// The key is absent before the entry and after it.
+    /// Checks that `WATCH` notices a key that is set and removed within one entry, and so is absent both before and after it.
     private func watch(_ program: Program, _ connection: ClientConnection) throws {
         defer { connection.close() }
         let key = space.newKey("watched")

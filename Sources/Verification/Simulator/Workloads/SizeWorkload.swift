@@ -26,7 +26,7 @@ final class SizeWorkload: NodeWorkload {
         }
     }
 
-    /// `isWithin` is nil where only the size of the encoded form decides.
+    /// Sends a request, which must fail if `isWithin` is false. `isWithin` is nil if only the encoded size decides.
     private func send(_ request: Request, isWithin: Bool?, _ program: Program, _ connection: ClientConnection) throws -> Response {
         var request = isWithin == true ? request : request.expecting("limit", "bytes")
         request.features = [.sizeLimit]
@@ -59,7 +59,7 @@ final class SizeWorkload: NodeWorkload {
             !response.isDone || response.value.text == value, "limits: \(key) does not have its value of \(value.utf8.count) bytes")
     }
 
-    /// Short commands grow most when they are encoded.
+    /// Sends a transaction of many short commands, which grow most when they are encoded.
     private func sendManyCommands(_ program: Program, _ connection: ClientConnection) throws {
         let key = ClusterPlan.letter(space.family) + space.run.newTag("")
         let (command, length) = program.random.pick([(["XADD", key, "*", "a", "1"], "XLEN"), (["RPUSH", key, "1"], "LLEN")])
@@ -76,7 +76,7 @@ final class SizeWorkload: NodeWorkload {
         try sendWhole(request, ["LLEN", key], count, program, connection)
     }
 
-    /// A dump is shorter than the elements that it stands for.
+    /// Sends a transaction of many `RESTORE`s. A dump is shorter than the elements that it expands to.
     private func sendDumps(_ program: Program, _ connection: ClientConnection) throws {
         let source = space.newKey("source")
         let key = space.newKey("restored")
@@ -92,7 +92,7 @@ final class SizeWorkload: NodeWorkload {
         try sendWhole(request, ["ZCARD", key], count, program, connection)
     }
 
-    /// A pop whose reply no message can carry has to leave the elements where they are.
+    /// Checks that a pop whose reply is too large for a message leaves the elements in place.
     private func popMuch(_ program: Program, _ connection: ClientConnection) throws {
         let key = space.newKey("popped")
         let element = padded("", to: settings.valueBytesMax)
@@ -106,7 +106,8 @@ final class SizeWorkload: NodeWorkload {
             "limits: of \(count) elements, a pop gives \(pop.value.items.count) and leaves \(length)")
     }
 
-    /// A script may read more than a reply to its client's node could carry. Its entry has to deliver just what it has read.
+    /// A script may read more than a reply to its client's node could carry. Checks that its entry marks exactly the stream entries that it
+    /// read as pending.
     private func readGroupInScript(_ program: Program, _ connection: ClientConnection) throws {
         let key = space.newKey("stream")
         let value = padded("", to: settings.valueBytesMax)
@@ -120,7 +121,7 @@ final class SizeWorkload: NodeWorkload {
         try program.expect(pending.number == seen, "limits: a script has read \(seen) entries of \(key), and \(pending.words) are pending")
     }
 
-    /// Checks that the request has made all `count` elements or none, and deletes them.
+    /// Sends the request, checks that it created all `count` elements or none, and deletes them.
     private func sendWhole(_ request: Request, _ length: [String], _ count: Int, _ program: Program, _ connection: ClientConnection) throws
     {
         let fate = try send(request, isWithin: nil, program, connection).fate

@@ -1,7 +1,7 @@
 import DecreeRESP
 
-/// Scripts read a key of another family than the one that they name. They run across shards once the families are apart. That must
-/// not change where the node looks for the named key.
+/// Scripts read a key of another family than the key that they declare. They run across shards once the families are in different shards.
+/// That must not change where the node looks for the declared key.
 final class StrayWorkload: NodeWorkload {
     private var keys: [String] = []
 
@@ -32,7 +32,7 @@ final class StrayWorkload: NodeWorkload {
     override func audit(_ program: Program, at node: SimulatedNode) throws {
         let connection = space.connection(program, at: node)
         for key in keys { try check(connection.insist(Request(["GET", key])), key, program) }
-        // No error may tell the client to try again for ever.
+        // These must eventually succeed: no error may tell the client to retry forever.
         for (named, used) in zip(keys, keys.dropFirst()) { try connection.insist(stray(from: named, to: used)) }
     }
 }

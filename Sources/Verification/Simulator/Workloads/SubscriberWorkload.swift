@@ -2,8 +2,8 @@ import DecreeGateway
 import DecreePaxos
 import DecreeRESP
 
-/// A client publishes ascending numbers, and each node has a subscriber. It gets the messages of one process in order, once and without a gap,
-/// until its connection ends. In the end every node counts the subscribers of all.
+/// A client publishes ascending numbers, and each node has a subscriber. It gets the messages of one process in order, once and without a
+/// gap, until its connection ends. In the end every node counts the subscribers of all.
 final class SubscriberWorkload: NodeWorkload {
     /// By number.
     private var messages: [Message] = []
@@ -15,7 +15,7 @@ final class SubscriberWorkload: NodeWorkload {
         var isAcknowledged: Bool = false
     }
 
-    /// The nodes of lower seeds have no exchange, since tests and planted bugs name those seeds.
+    /// The lowest seed whose nodes have a `PubSubExchange`. Tests and planted bugs rely on the runs of lower seeds.
     static let firstSeed: UInt64 = 100_000
 
     /// With a small backlog, a cut of a second loses messages.
@@ -99,7 +99,8 @@ final class SubscriberWorkload: NodeWorkload {
         }
     }
 
-    /// Two clocks decide whether a late message is older than the subscription.
+    /// Whether the subscriber must get this message. Two clocks decide whether a late message is older than the subscription, so this
+    /// allows for their error.
     private func isOwed(_ message: Message, since: Instant, _ program: Program) -> Bool {
         let error: Int64 = (program.now.nanoseconds - since.nanoseconds) * 2 * program.simulation.clockErrorPerMille / 1_000
         return message.isAcknowledged && message.sentAt.nanoseconds > since.nanoseconds + error

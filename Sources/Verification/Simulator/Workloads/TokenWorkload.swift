@@ -13,7 +13,7 @@ final class TokenWorkload: NodeWorkload {
             guard program.simulation.isUnderLoad else { return }
             let first: [String] =
                 isList ? ["RPUSH", keys[0], "token"] : variant % 3 == 1 ? ["SET", keys[0], "token"] : ["ZADD", keys[0], "1", "token"]
-            // A second attempt could be overtaken by the first.
+            // Send it only once: the first attempt could take effect after a second one.
             isThere = try space.connection(program).send(Request(first)).isDone
         }
         space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in

@@ -1,7 +1,8 @@
 import DecreePaxos
 import DecreeVirtualWorld
 
-/// A user has rights to some keys. It reaches no other key in any way, and gets nothing from a key whose right it has lost while it waited.
+/// A user has access to some keys. It must not reach any other key in any way, and must get nothing from a key to which it lost access
+/// while it was blocked.
 final class UserWorkload: NodeWorkload {
     private let login = ["limited", "password"]
 
@@ -40,7 +41,7 @@ final class UserWorkload: NodeWorkload {
         space.run.startClient("revoker") { [self] revoker in
             try revoker.sleep(milliseconds: 50...200)
             grant(["open*"], at: node)
-            // A process that is paused reads its users once it goes on.
+            // A paused process reloads its users once it resumes.
             try revoker.sleep(.milliseconds(1))
             try revoker.sleep { node.process?.isPaused != true }
             _ = try space.connection(revoker).send(

@@ -50,7 +50,7 @@ final class ValueWorkload: NodeWorkload {
     private func create(_ program: Program) throws {
         let tag = space.run.newTag("v")
         let database = program.random.pick(Self.databases)
-        // The same name is another key in each database.
+        // The same name is a different key in each database.
         let reused = program.random.pick(values).key
         let isFree = !attempted.contains("\(database) \(reused)") && !reused.hasSuffix("long")
         let key = isFree ? reused : space.key(tag, family: program.random.below(space.run.plan.familyCount))
@@ -68,14 +68,14 @@ final class ValueWorkload: NodeWorkload {
         attempted.insert("\(database) \(key)")
         let request = Request([kind.write[0], key] + kind.write.dropFirst(), space.run.way(program))
         guard try ClientConnection(program, database: database).send(request).isDone else { return }
-        // Below feature level 4, hashes and sets get no order.
+        // Below feature level 4, hashes and sets do not keep their order.
         let isOrdered: Bool = program.simulation.formerLevel == nil && kind.read != search
         let value = Value(key: key, database: database, read: kind.read, expected: kind.expected, isOrdered: isOrdered)
         if kind.write[0] == "SETBIT", try !moveBit(of: value, program) { return }
         values.append(value)
     }
 
-    /// Moves a bitmap's only bit about, so far that the string gets pages. Returns false if the bit's position is unknown.
+    /// Moves a bitmap's only bit around, so far that the string is stored in pages. Returns false if the bit's position is unknown.
     private func moveBit(of value: Value, _ program: Program) throws -> Bool {
         let length: Int = StringValue.longBytesMin
         guard min(program.simulation.cluster.settings.valueBytesMax, program.simulation.limits.gateway.commandBytesMax) > 4 * length else {
@@ -122,7 +122,7 @@ final class ValueWorkload: NodeWorkload {
             cursor = usesScan ? response.value.words.first ?? "0" : "0"
             found.formUnion(response.value.words)
         } while cursor != "0"
-        // A cursor belongs to the node that has returned it.
+        // A cursor is valid only at the node that returned it.
         guard connection.number == 1, let key = expected.first(where: { !found.contains($0) }) else { return }
         try program.fail(
             "listing: \(key) was there all the time, and \(usesScan ? "SCAN" : "KEYS") at \(connection.node?.description.name ?? "") lacks it"

@@ -1,7 +1,7 @@
 import DecreeVirtualWorld
 
-/// A client watches a key, changes it over another connection, and then sends its transaction. The transaction must not happen, even if the key
-/// looks as it did before, or lies in another shard.
+/// A client watches a key, changes it over another connection, and then sends its transaction. The transaction must abort, even if the key
+/// looks as it did before, or is in another shard.
 final class WatchWorkload: NodeWorkload {
     /// The keys that those transactions would have written.
     private var markers: [String] = []

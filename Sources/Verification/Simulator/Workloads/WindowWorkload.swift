@@ -1,8 +1,8 @@
 import DecreeRESP
 import DecreeVirtualWorld
 
-/// Rate limits: short-lived counters in strings, hashes and fields. Each is written together with its TTL, so none is ever found without one.
-/// No time passes for keys within a script or a transaction.
+/// Rate limits: short-lived counters in strings, hashes and fields. Each is written together with its TTL, so none is ever found without
+/// one. No time passes for keys within a script or a transaction.
 final class WindowWorkload: NodeWorkload {
     /// The commands that ask for the TTL of everything that was written.
     private var questions: [[String]] = []
@@ -38,7 +38,7 @@ final class WindowWorkload: NodeWorkload {
         try program.expect(response.value.words != ["-1"], "expiry: \(question[1]) was only written with a TTL, and has none")
     }
 
-    /// The check at the end of the run finds those that do not expire.
+    /// Creates hashes with short TTLs. The check at the end of the run finds those that do not expire.
     private func makeHashes(_ program: Program, _ connection: ClientConnection) throws {
         let requests = (0..<3).map { _ in
             let key = space.newKey("h")
@@ -48,7 +48,7 @@ final class WindowWorkload: NodeWorkload {
         _ = try connection.send(requests)
     }
 
-    /// Most fields are deleted before they expire. A copy that has missed the deletion must not expire them.
+    /// Deletes most fields of a hash before they expire. A copy that missed the deletion must not expire them.
     private func thinOutFields(_ program: Program, _ connection: ClientConnection) throws {
         let key = space.newKey("many")
         let fields = (0..<20).map { "f\($0)" }

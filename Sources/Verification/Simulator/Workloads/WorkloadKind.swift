@@ -22,7 +22,7 @@ struct Keyspace {
     unowned let run: WholeNodeRun
     let family: Int
     let database: Int
-    /// No other workload has it.
+    /// Unique to the workload.
     let name: String
 
     func newKey(_ prefix: String) -> String { key(run.newTag(prefix)) }
@@ -52,13 +52,13 @@ enum WorkloadKind: String, CaseIterable {
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase, countedDatabase, emptiedDatabase) = (7, 9, 11, 12)
-    /// Tests and planted bugs name lower seeds.
+    /// The lowest seeds with these workloads. Tests and planted bugs rely on the runs of lower seeds.
     private static let firstCrossingSeed: UInt64 = 30_000
     private static let firstAgeingSeed: UInt64 = 50_000
     private static let firstTypesSeed: UInt64 = 60_000
     private static let firstOrderSeed: UInt64 = 70_000
 
-    /// Each seed has a few workloads, so that they meet on the same keys and still leave the run short.
+    /// Draws a seed's workloads. There are only a few, so that they meet on the same keys and still leave the run short.
     static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [NodeWorkload] {
         let weighted: [WorkloadKind] =
             [.appends, .jobs, .jobs, .spans, .spans, .tokens]

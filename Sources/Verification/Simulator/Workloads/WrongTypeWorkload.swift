@@ -1,6 +1,6 @@
 import DecreeVirtualWorld
 
-/// A client blocks on a key right after a write has made it a string. It has to get an error, also if the shard has yet to apply that write.
+/// A client blocks on a key right after a write has made it a string. It must get an error, even if the shard has yet to apply that write.
 final class WrongTypeWorkload: NodeWorkload {
     override func start() {
         space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in

@@ -1,7 +1,7 @@
 import DecreePaxos
 import DecreeReplica
 
-/// The heartbeats that stand for all quiescent groups of a node.
+/// The node-level heartbeats, which replace those of all the node's quiescent groups.
 extension NodeProcess {
     func tickLater() {
         simulation.after(leases.tickInterval) { [weak self] in

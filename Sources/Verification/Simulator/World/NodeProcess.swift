@@ -12,7 +12,7 @@ import DecreeVirtualWorld
 final class NodeProcess {
     unowned let node: SimulatedNode
     unowned let simulation: Simulation
-    /// The number of this process among all that the node has run.
+    /// This process's boot number on its node.
     let number: UInt64
     let vfs: FaultVFS
     private(set) var shards: [ShardProcess] = []
@@ -24,7 +24,7 @@ final class NodeProcess {
     private(set) var anyRouter: Router?
     /// Nil while the map is stale. Checks of requests for several shards rely on the last map.
     var router: Router? { anyRouter?.shardCount == shards.count ? anyRouter : nil }
-    /// Its limits are scaled down, so that a few shards reach them.
+    /// The node's election limiter, with limits scaled down so that a few shards reach them.
     let elections = ElectionLimiter(concurrentCandidatesMax: 1, heartbeatingLeadersMax: 4)
     let leases: SharedLeases
     let reports = StorageReports()
@@ -89,12 +89,13 @@ final class NodeProcess {
         host?.start(router)
     }
 
-    /// Whether a start of a whole node with its present map and disk opens this replica.
+    /// Whether a whole node, with its current map and disk, opens this replica when it starts.
     func opensAtStart(_ ordinal: Int) -> Bool {
         let map: ClusterDescription = simulation.map(at: node.id)
         guard let group = simulation.group(ordinal, in: map) else { return false }
         let files: [String] = node.disk.names(in: simulation.directory(ofShard: ordinal))
-        // A real node does not take sums alone for a replica either. Here a removed table closes with its last reference, and writes them.
+        // Checksum files alone do not count as a replica, on a real node either. Here a removed table writes them when its last reference
+        // goes and it closes.
         return ShardHost.opensAtStart(group, of: map, at: node.id, isOnDisk: files.contains { !$0.hasSuffix("-sums") })
     }
 
@@ -185,7 +186,7 @@ final class NodeProcess {
         workOffBacklog()
     }
 
-    /// Keeps the event loop from its next work for this long.
+    /// Keeps the event loop busy for this long.
     func spend(_ time: TimeSpan) {
         guard time > .zero else { return }
         isBusy = true
@@ -201,7 +202,7 @@ final class NodeProcess {
         for body in waiting { perform(body) }
     }
 
-    /// Runs after each piece of work on a file. Its results reach the event loop a little later.
+    /// Runs after each storage work item. Its results reach the event loop a little later.
     func storageHasWorked() {
         let contents = reports.take()
         for notice in contents.notices { node.notices(notice) }

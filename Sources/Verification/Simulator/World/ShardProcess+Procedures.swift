@@ -4,7 +4,7 @@ import DecreeRows
 import DecreeShardState
 import DecreeVirtualWorld
 
-/// Carries out one kind of procedure, without Lua: it adds one to a number.
+/// Runs one kind of procedure, without Lua: it increments a number.
 extension ShardProcess: ProcedurePort {
     var tableThreadEngine: (any BudgetedProcedurePort)? { IncrementProcedure() }
 
@@ -25,7 +25,7 @@ extension ShardProcess: ProcedurePort {
 }
 
 private struct IncrementProcedure: BudgetedProcedurePort {
-    /// Every fourth one is slow, so that both ways meet on one key.
+    /// Declines every fourth procedure, so that inline and slow runs interleave on one key.
     func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult? {
         guard !rows.expiryClockMilliseconds.isMultiple(of: 4) else { return nil }
         return try? Self.result(procedure.keys[0], rows.row(of: procedure.keys[0]))

@@ -20,19 +20,19 @@ final class ShardProcess {
     /// Nil without a replica.
     private(set) var openServer: ShardServer?
     private var stores: OpenReplica?
-    /// Those of the ledger, the table, its writer, the snapshots and long reads.
+    /// The threads of the ledger, the table, its writer, the snapshots and long reads.
     private var threads: [VirtualThread] = []
     private var writerThread: VirtualThread?
     private var commitInFlight: LedgerWrite?
     /// The ledger's number of commits when its whole write-ahead log was last on stable storage.
     private var syncedCommitCount: Int?
     private var powerLossCheck = PowerLossCheck()
-    /// Up to here the ledger may be compacted.
+    /// The slot up to which the ledger may be compacted.
     private var compactionAllowed = Slot.none
-    /// A snapshot is being installed. Only at the end is it known which table the ledger names.
+    /// Whether a snapshot is being installed. Which table the ledger names is known only when that has finished.
     private(set) var isInstalling = false
 
-    /// Whether the replica has got a read lease since it last became leader.
+    /// Whether the replica has received a read lease since it last became leader.
     private var wasGrantedReads: Bool = false
     private var isIterationRequested = false
     private var wakeNumber: UInt64 = 0
@@ -44,7 +44,7 @@ final class ShardProcess {
     private(set) var recovered = ""
     /// Set at the end of the process. `process` may be gone from then on.
     var isOver = false
-    /// When the replica's former server has ended, in this process or the one before.
+    /// When the replica's previous server ended, in this process or the one before.
     var aloneSince: Instant?
 
     init(process: NodeProcess, ordinal: Int) {
@@ -63,7 +63,7 @@ final class ShardProcess {
 
     var ledgerPath: String { simulation.ledgerPath(ofShard: ordinal) }
     var tablePath: String { simulation.tablePath(ofShard: ordinal, generation: tableGeneration) }
-    /// Nil if the ledger can't be read at the moment.
+    /// The ledger's compacted slot and table generation. Nil if the ledger can't be read at the moment.
     private var ledgerPoints: LedgerPoints? { simulation.peek(at: node) { try? LedgerPoints(path: ledgerPath, vfs: process.vfs.name) } }
 
     var server: ShardServer {
@@ -77,7 +77,7 @@ final class ShardProcess {
         let writerThread = VirtualThread(process: process) { [unowned node] in node.random.span(node.tableDelay) }
         let snapshotThread = VirtualThread(process: process) { [unowned node] in node.random.span(node.tableDelay) }
         let readerThread = VirtualThread(process: process) { [unowned node] in
-            // Several entries are applied during a slow one.
+            // A slow read lasts long enough for several entries to be applied meanwhile.
             node.random.isTrue(perMille: 300) ? node.random.span(10_000...150_000) : node.random.span(node.tableDelay) * 4
         }
         let owner = ReplicaOwner(simulation.cluster, node.description, description)
@@ -86,7 +86,7 @@ final class ShardProcess {
             ledgerExecutor: ledgerThread.executor, tableExecutor: tableThread.executor, writerExecutor: writerThread.executor,
             snapshotExecutor: snapshotThread.executor, readerExecutor: readerThread.executor, handlers: handlers, environment: environment,
             hashEvery: TableHashCheck.every, random: { node.random.next() })
-        // A real process ends at once if a store fails while it opens.
+        // A real process ends immediately if a store fails while it opens.
         if let failure = process.reports.failure { throw failure }
         recovered =
             "\(description.name) promised \(stores.ledgerState.promise), chosen \(stores.ledgerState.chosenUpTo), \(stores.ledgerState.entries.count) more"
@@ -111,7 +111,7 @@ final class ShardProcess {
         threads = [ledgerThread, tableThread, writerThread, snapshotThread, readerThread]
     }
 
-    /// A whole node's `ShardHost` makes the settings and connects the server. Other runs do that here.
+    /// Creates the settings and connects the server, which `ShardHost` does in whole-node runs.
     func startServerWithoutHost() {
         let history: ShardHistory = simulation.map(at: node.id).history
         let cluster: ClusterDescription = simulation.cluster
@@ -156,7 +156,7 @@ final class ShardProcess {
         return server
     }
 
-    /// Nil if the file can't be read at the moment.
+    /// Opens a long-lived reader on the table or the ledger. Nil if the file can't be read at the moment.
     func beginReading(ofTable: Bool) -> LongReader? {
         let path = ofTable ? tablePath : ledgerPath
         let limits = simulation.limits.storage
@@ -168,7 +168,7 @@ final class ShardProcess {
     /// Reports a violation at this replica, if there is one.
     func check(_ problem: String?) { if let problem { simulation.fail("\(problem) (\(label))") } }
 
-    /// A client's command is a reason for an event loop iteration, also where it is refused at once.
+    /// Resets the spin detector: a client's command justifies an event loop iteration, even if it is refused immediately.
     func tookCommand() { idleIterations = 0 }
 
     func completed(_ event: StorageEvent) {
@@ -187,12 +187,13 @@ final class ShardProcess {
         if case .readsAnswered = event { simulation.checkLease(ordinal, of: server) }
     }
 
-    /// Checks compaction, but only while the ledger may change its compacted slot or the table that it names.
-    /// An attempt that met a full disk leaves frames of no commit. They stay unsynced if the next write changes no page.
+    /// Whether all of the ledger's commits are on stable storage. An attempt that hit a full disk leaves frames that belong to no commit.
+    /// They stay unsynced if the next write changes no page.
     var areCommitsSynced: Bool { isLogSynced || syncedCommitCount != nil && syncedCommitCount == stores?.ledger.commitCount }
 
     private var isLogSynced: Bool { node.disk.isSynced(ledgerPath + "-wal") }
 
+    /// Checks compaction, but only while the ledger may change its compacted slot or the table that it names.
     private func inspectLedger() {
         if isLogSynced { syncedCommitCount = stores?.ledger.commitCount }
         guard node.damage?.hasBadPages != true else { return }
@@ -207,7 +208,7 @@ final class ShardProcess {
         }
     }
 
-    /// From here on the table is another file.
+    /// Switches the checks to the table file that came with the snapshot.
     private func installed(_ snapshot: InstalledSnapshot) {
         isInstalling = false
         node.acceptors[ordinal].installed(snapshot.slot)
@@ -435,7 +436,7 @@ extension ShardProcess: TimingPort {
     private func woke(_ number: UInt64) {
         guard number == wakeNumber, openServer != nil else { return }
         wakesAt = .distantFuture
-        // A timer is a reason for an iteration too, as for the retries of a leader that awaits its range. The check below bounds those.
+        // A timer also justifies an iteration, as for the retries of a leader that awaits its key range. The check below limits those.
         idleIterations = 0
         if simulation.now - windowStart > .milliseconds(10) {
             windowStart = simulation.now

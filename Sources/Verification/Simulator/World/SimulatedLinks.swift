@@ -5,12 +5,12 @@ import DecreeTransport
 import DecreeVirtualWorld
 import NIOCore
 
-/// What each node's transport knows about its links. Probes go in each direction, by datagram and by stream, and `LinkHealth` judges them
-/// as in production.
+/// What each node's transport knows about its links. Probes go in each direction, by datagram and by stream, and `LinkHealth` evaluates
+/// them as in production.
 final class SimulatedLinks {
     unowned let simulation: Simulation
     private static let limits = TransportLimits()
-    /// The health of each link, from the node that judges to its peer.
+    /// The health of each link, as seen by the node that it starts from.
     private var health: [Link: LinkHealth] = [:]
     /// The peers that each node's shards were last told about, and the process that was told.
     private var told: [NodeID: (process: UInt64, nodes: [NodeID])] = [:]
@@ -30,7 +30,7 @@ final class SimulatedLinks {
 
     private var now: NIODeadline { .uptimeNanoseconds(UInt64(simulation.now.nanoseconds)) }
 
-    /// After this long without an answer to datagrams, a transport sends everything by stream.
+    /// Whether datagrams were answered recently. If they were not, a transport sends everything by stream.
     func usesDatagrams(_ link: Link) -> Bool {
         health[link]?.passes(.datagramsOut, at: now, within: Self.limits.reachableFor) ?? true
     }
@@ -56,7 +56,7 @@ final class SimulatedLinks {
         let isCut: Bool = peers.contains { simulation.network.isCut(link(node, $0), .datagrams) }
         if isCut, random.isTrue(perMille: 500) { closeStreams(to: node) }
         let nodes = peers.filter { health[link(node, $0)]?.hasStreams(at: now, within: Self.limits.reachableFor) ?? false }.map(\.id)
-        // Each probe has a hello. A link with few messages would otherwise stay at the first version for many seconds.
+        // Each probe carries a hello. A link with few messages would otherwise stay at the first wire version for many seconds.
         for peer in peers where nodes.contains(peer.id) { simulation.transport.sayHello(node, peer, perMille: 1000) }
         guard told[node.id]?.process != process.number || told[node.id]?.nodes ?? [] != nodes else { return }
         told[node.id] = (process.number, nodes)
@@ -89,7 +89,8 @@ final class SimulatedLinks {
         }
     }
 
-    /// Returns whether the peer's echo counts. It names the last probe that has got through the stream's backlog.
+    /// Sends a probe, and returns whether the peer's echo proves liveness. The echo names the last probe that got through the stream's
+    /// backlog.
     private func probeStream(_ link: Link) -> Bool {
         let last: UInt64 = probes[link, default: StreamProbes(after: 0)].next()
         let backlog: TimeSpan = simulation.network.speeds.backlog(of: link, at: simulation.now)

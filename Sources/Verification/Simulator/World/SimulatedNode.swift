@@ -11,7 +11,7 @@ import NIOCore
 final class SimulatedNode {
     let description: NodeDescription
     unowned let simulation: Simulation
-    /// Belongs to this machine alone, so that events on one machine do not change another's random numbers.
+    /// This machine's own generator, so that events on one machine do not change another's random numbers.
     var random: SeededRandom
     /// For checks that work on copies of the disk. They must not change the random numbers of the run.
     var checkRandom: SeededRandom
@@ -32,12 +32,12 @@ final class SimulatedNode {
     var hasAllFiles = false
     /// The epoch of a whole node's copy of the map.
     var epoch = 0
-    /// Until then the node does not look for a newer map.
+    /// The node does not look for a newer map before this time.
     var missesMapUntil = Instant.zero
-    /// By shard, where a switch has replaced the cluster's setting. Whole nodes go by their maps instead.
+    /// The read modes that override the cluster's setting, by shard. Whole nodes use their maps instead.
     var reads: [Int: ReadMode] = [:]
     var usersText = UserWorkload.defaultUser
-    /// Measured on the node's own clock.
+    /// When the last process ended, on the node's own clock.
     private(set) var lastProcessEndedAt: Instant?
     /// Whether the node is kept down for now.
     var isAway = false
@@ -66,10 +66,11 @@ final class SimulatedNode {
         codec = FrameCodec(cluster: simulation.cluster, node: description.id)
         acceptors = simulation.cluster.shards.map { _ in AcceptorCheck(node: description.id) }
         clock = NodeClock(rate: Self.drawnRate(&random), offset: Int64(random.below(1_000_000_000)))
-        // A group's time is that of most of its members' clocks. Other members, another group, or one clock that jumps while all restart choose another of
-        // them. So those that are right must not differ by much, or keys would expire early.
+        // A group takes its time from a majority of its members' clocks. Other members, another group, or one clock that jumps while all
+        // nodes restart can select a different clock. So correct clocks must not differ by much, or keys would expire early.
         stampSkew = (Int64(random.below(4000)) - 2000) / 40
-        // The offset of the monotonic clock would add up to a second. Only whole nodes renew TTLs across splits and restarts, where that shows.
+        // Cancel the monotonic clock's offset, which would add up to a second of skew. That shows only with whole nodes, which renew TTLs
+        // across splits and restarts.
         if simulation.options.isWholeNode { stampSkew -= clock.total(at: .zero) / 1_000_000 }
         disk.watch { [diskFaults] in diskFaults.fault(for: $0) }
     }
@@ -106,7 +107,7 @@ final class SimulatedNode {
         process?.clockHasChanged()
     }
 
-    /// Whether nothing is expected of the node any more.
+    /// Whether damage has put the node out of service, so that the checks expect nothing more of it.
     var isOut: Bool {
         guard let damage else { return false }
         return damage.isKnown || damage.hasFlippedLedger || damage.lost.contains { !simulation.isReplaced(self, shard: $0) }
@@ -156,7 +157,7 @@ final class SimulatedNode {
         return process != nil
     }
 
-    /// Runs a tool on the disk of a node that is down. No fault strikes its calls.
+    /// Runs a tool on the disk of a node that is down. No faults are injected into its calls.
     func withOfflineAccess<Result>(_ tool: String, _ body: (FaultVFS) throws -> Result) throws -> Result {
         let vfs = FaultVFS(name: "\(simulation.name)-\(id)-\(tool)", disk: disk)
         defer {
@@ -209,7 +210,7 @@ final class SimulatedNode {
         restart()
     }
 
-    /// A running replica has found that its table is not as written.
+    /// Records that a running replica found its table damaged.
     func tableFailed(_ reason: String) {
         simulation.note("\(id) closes a replica: \(reason)")
         simulation.mix(reason)
@@ -224,8 +225,8 @@ final class SimulatedNode {
         simulation.after(random.milliseconds(50...1_000)) { [weak self] in self?.start() }
     }
 
-    /// Storage may repair only what was damaged. A crash needs no repair, except that a table may be missing because it was not created
-    /// yet.
+    /// Checks a notice from storage, which may repair only what was damaged. A crash needs no repair, except that a table may be missing
+    /// because it was not created yet.
     func notices(_ text: String) {
         simulation.note("\(id) says: \(text)")
         let repairs = ["made again", "is needed", "is not what was written", "gets new sums"]

@@ -15,7 +15,7 @@ final class SimulatedTransport {
     /// Longer frames go by stream, as in the production transport.
     private static let datagramBytesMax = 1400
     var spoilingPerMille = 0
-    /// No message of this shard's group arrives.
+    /// The shard whose messages are all dropped.
     var lostShard: ShardID?
     /// Whether the nodes are in several datacenters.
     let isWide: Bool
@@ -95,7 +95,7 @@ final class SimulatedTransport {
         send(.service(message, shard), from: sender, to: to, byStream: true)
     }
 
-    /// Goes to each node that runs and can read it, as in the production transport.
+    /// Sends a broadcast to each running node that can decode it, as the production transport does.
     func send(_ message: Broadcast, from sender: SimulatedNode) {
         for receiver in simulation.nodes where receiver !== sender { send(message, from: sender, to: receiver) }
     }
@@ -131,7 +131,7 @@ final class SimulatedTransport {
         let frame = sender.codec.openFrame(to: to, in: &buffer)
         buffer.writeImmutableBuffer(section.bytes(frame.version))
         sender.codec.closeFrame(frame, in: &buffer)
-        // The order of the counts within a packet differs from run to run, and decides nothing.
+        // Kept out of the digest: the order of the counts within a packet differs from run to run, and has no effect.
         if case .broadcast(.pubSub) = section { return buffer }
         buffer.withUnsafeReadableBytes { simulation.mix(Checksum.of($0)) }
         return buffer
@@ -193,7 +193,8 @@ extension NodeProcess {
 }
 
 extension Section {
-    /// Frames of every version can carry these. A simulated former release would understand them, unlike a real one.
+    /// Whether the section needs feature level 4. Frames of every version can carry such sections, and a simulated older release would
+    /// understand them, unlike a real one.
     fileprivate var needsFourthLevel: Bool {
         if case .broadcast(.pubSub) = self { return true }
         if case .node(.heartbeat(let heartbeat)) = self { return heartbeat.readGrants != nil }

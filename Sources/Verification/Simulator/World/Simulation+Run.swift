@@ -53,7 +53,7 @@ extension Simulation {
         }
         let first = random.below(nodes.count)
         let minority = (first..<first + (nodes.count - 1) / 2).map { nodes[$0 % nodes.count] }
-        // Nodes with damage may already be a minority that is out, so no others may stay down.
+        // Damaged nodes may already use up the minority that can be out, so no others may stay down.
         let isWhole = nodes.allSatisfy { $0.damage == nil }
         let down =
             isBootstrapped && isWhole && !options.changesMembers && options.scenario == nil && random.isTrue(perMille: 300) ? minority : []
@@ -70,7 +70,7 @@ extension Simulation {
             forceReplacement()
             settle()
         }
-        // By then every open request has its answer, because its timeout is over, and every table is committed.
+        // After this, every open request has been answered or has timed out, and every table is committed.
         run(for: cluster.settings.requestTimeout + .milliseconds(500))
         // A command may have been refused late by the shard that had its keys before.
         if options.movesKeys { run(for: cluster.settings.requestTimeout) }
@@ -87,14 +87,14 @@ extension Simulation {
         if !run(atMost: Self.settlingTime, until: { self.cluster.shards.indices.allSatisfy(self.areTablesEqual) }), violations.isEmpty {
             fail("liveness: all is well, and the tables stand at different slots\(views)")
         }
-        // With many short sessions the groups are never quiet all at once.
+        // With many short sessions, the groups are never all idle at the same time.
         let hasRested: Bool = rest(Array(cluster.shards.indices))
         // The last fault may have cost an election, a change of members two more, and then leadership returns to the preferred node.
         if violations.isEmpty, let problem = leadership.problem(since: calmSince, allowing: 4, self) { fail(problem) }
         if violations.isEmpty { check { if !hasRested { _ = rest([$0]) } } }
     }
 
-    /// In four runs of ten, a part of the network fails until further notice. The other nodes have to serve again within the settling time.
+    /// In four runs of ten, cuts a part of the network for a long time. The other nodes must serve again within the settling time.
     private func checkPartition(_ workload: Workload) {
         var random = SeededRandom(seed: options.seed, .lastingCut)
         guard violations.isEmpty, random.isTrue(perMille: 400) else { return }
@@ -107,8 +107,8 @@ extension Simulation {
         checkLiveness(workload, without: [])
     }
 
-    /// Whether liveness is checked while clients still write. Not with a tight limit on the log's size: such a log does not keep entries
-    /// for replicas that are behind. Nor where a leader far away takes a few commands at a time, and clients send more than that.
+    /// Whether liveness is checked while clients still write. It is not if the log has a tight size limit, since such a log does not keep
+    /// entries for lagging replicas. Nor is it if a distant leader queues only a few commands at a time, since clients send more than that.
     var isJudgedUnderLoad: Bool {
         if let scenario = options.scenario { return scenario.isJudgedUnderLoad }
         return options.draws(.judgement, perMille: 300) && limits.storage.logBytesMax > 1 << 20
@@ -139,13 +139,13 @@ extension Simulation {
         }
     }
 
-    /// Runs until every table is committed and no work is under way. That needs the right moment, because short sessions are kept alive all
-    /// the time. It may take long, because a seed may have the log compacted in steps of a single slot.
+    /// Runs until every table is committed and no work is in flight, and returns whether that happened. It must catch the right moment,
+    /// because short sessions are kept alive all the time. It may take long, because some seeds compact the log one slot at a time.
     private func rest(_ ordinals: [Int]) -> Bool {
         var entryCounts: [Int] { ordinals.map { chosen[$0].entries.count } }
         var counts = entryCounts
         var (changedAt, unequalAt) = (now, now)
-        // Sessions are kept alive at fixed intervals. Steps as long as the pause itself could miss every gap between those entries.
+        // Sessions are kept alive at fixed intervals. Steps as long as the required idle time could miss every gap between those entries.
         for _ in 0..<4000 {
             run(for: .milliseconds(25))
             if counts != entryCounts {
@@ -162,15 +162,15 @@ extension Simulation {
                             || loadCheck.remainder(shard.server.queueLengths) == nil
                     } ?? true
             }
-            // A node that has found a wrong table starts again, and writes what it has applied only after its first seconds.
+            // A node that finds its table wrong restarts, and writes what it has applied only after its first seconds.
             let areSettled = nodes.allSatisfy { now >= $0.startedAt + .milliseconds(3_000) }
             guard isQuiet, areSettled, ordinals.allSatisfy(areTablesEqual) else { continue }
-            // A far replica applies an entry later than the first one, and its batch is due that much later.
+            // A distant replica applies an entry later than the first one does, and its batch is due that much later.
             guard now >= unequalAt + .milliseconds(250) || ordinals.allSatisfy(areTablesWritten) else { continue }
             // Only the scrub finds a bad page that no client needs, and in an idle table its passes are up to a minute apart.
             let areHealed = nodes.allSatisfy { $0.damage?.hasBadPages != true } || ordinals.allSatisfy(areTablesWritten)
             if areHealed, areLogsTidy { return true }
-            // Reading all ledgers is too slow for each step.
+            // Wait again, since reading all ledgers at each step would be too slow.
             changedAt = now
         }
         return false
@@ -190,7 +190,7 @@ extension Simulation {
         }
     }
 
-    /// Short queues can't take all these requests at once, so a refused one is sent again.
+    /// Whether the call was refused as busy. Short queues can't hold all liveness requests together, so a refused one is sent again.
     private func isRefusedAsBusy(_ number: Int) -> Bool {
         if case .failed(.busy)? = calls[number].reply { true } else { false }
     }
@@ -216,7 +216,7 @@ extension Simulation {
             return asked.allSatisfy { $0.map { self.calls[$0].reply != nil && !self.isRefusedAsBusy($0) } ?? false }
         }
         guard violations.isEmpty else { return }
-        // These commands may have brought the slot at which a wrong table is noticed. Each is made right, so this ends.
+        // These commands may have reached the slot at which a wrong table is noticed. Each such table is repaired, so the recursion ends.
         if repairEndsAt > repairBefore { return checkLiveness(workload, without: down, within: answerTime) }
         if !isAnswered {
             let open = asked.compactMap { $0 }.filter { calls[$0].reply == nil || isRefusedAsBusy($0) }.map { number in

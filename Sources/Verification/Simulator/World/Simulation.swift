@@ -14,7 +14,7 @@ package final class Simulation {
     package let options: SimulationOptions
     /// Every group of the run. A group's position here is its ordinal.
     let cluster: ClusterDescription
-    /// Nil unless the run is one of whole nodes, and so is `whole`.
+    /// Nil unless this is a whole-node run. The same holds for `whole`.
     let plan: ClusterPlan?
     private(set) lazy var whole: WholeNodeRun? = plan.map { WholeNodeRun(self, $0) }
     let limits: SimulationLimits
@@ -29,7 +29,7 @@ package final class Simulation {
     private var journal: [String] = []
     /// The error messages with which storage has ended a process.
     var endings: [String] = []
-    /// When the node that has last found its table wrong has had the time to start again.
+    /// The time by which the last node that found its table wrong should have restarted.
     var repairEndsAt = Instant.zero
     var isReplacementForced = false
     private static let journalMax = 400
@@ -52,7 +52,7 @@ package final class Simulation {
     var clocksKeptBoundSince = Instant.zero
     /// Nodes whose wall clocks have jumped, or do not keep time.
     private var wrongClocks: Set<NodeID> = []
-    /// From here on, the wall clocks of a quorum may be wrong.
+    /// The wall clocks of a quorum may be wrong from this time on.
     private(set) var clocksAreRightUntil = Instant.distantFuture
     /// Nodes that do not have the last map yet.
     lazy var staleNodes = Set(options.changesMaps ? cluster.nodes.map(\.id) : [])
@@ -62,7 +62,7 @@ package final class Simulation {
     /// Set if every node starts with the former release of this feature level, and is upgraded at one of its restarts.
     let formerLevel: FeatureLevel?
     var votes: [Votes] = []
-    /// The most that any table of a shard has held, by the shard's ordinal. A copy of a table keeps its free pages.
+    /// The peak contents of any table of a shard, by the shard's ordinal. A copy of a table keeps its free pages.
     var tablePeaks: [Int: FileCheck.Content] = [:]
     /// For each write's name, how many times it was acknowledged.
     var acknowledged: [String: Int] = [:]
@@ -77,7 +77,7 @@ package final class Simulation {
 
     func clockJumps(at node: NodeID) {
         wrongClocks.insert(node)
-        // Where members change, a group may have only this one for a while.
+        // If members change, this node may be a group's only member for a while.
         if wrongClocks.count > nodes.count / 2 || options.changesMembers || options.isWholeNode {
             clocksAreRightUntil = min(clocksAreRightUntil, now)
         }
@@ -109,7 +109,7 @@ package final class Simulation {
             limits.group.quiescentAfter = .milliseconds(20)
             limits.group.quiescenceMax = .milliseconds(4_000)
         }
-        // Beyond this limit, a full replica and a witness need not be able to serve.
+        // If the log exceeds its size limit, a full replica and a witness may be unable to serve.
         if options.hasWitnesses { limits.storage.logBytesMax = SimulationLimits().storage.logBytesMax }
         if let plan { limits.fit(plan, seed: options.seed, isWide: transport.isWide) }
         self.limits = limits
@@ -140,7 +140,7 @@ package final class Simulation {
         process.perform { process.shards[ordinal].server.administer(task, completion: then) }
     }
 
-    /// Reads a node's disk for a check: no fault strikes such calls, and they are not counted.
+    /// Runs a check's reads of a node's disk. They get no faults, and are not counted.
     func peek<Result>(at node: SimulatedNode, _ body: () throws -> Result) rethrows -> Result {
         node.diskFaults.beginPeek()
         defer { node.diskFaults.endPeek() }
@@ -228,8 +228,8 @@ extension ClusterDescription {
         settings.reads = options.reads ?? options.scenario?.reads ?? (options.hasReadLeases ? .everywhere : drawnReads)
         settings.requestTimeout = random.milliseconds(1_500...5_000)
         if handicap != nil { settings.requestTimeout = ClusterSettings().procedureTimeout }
-        // With quorum reads, a probe is answered after two round trips, and the next one replaces it after two more, so the bound can't be
-        // shorter.
+        // With quorum reads, a probe is answered after two round trips, and the next one replaces it after two more. So the staleness bound
+        // can't be shorter.
         let isWide = options.profile == .wan || options.profile == .chaos
         settings.stalenessMax = random.span((isWide ? 600 : 300)...2_000, unit: 1_000_000)
         let nodes = (1...nodeCount).map { number in

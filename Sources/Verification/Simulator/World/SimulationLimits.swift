@@ -5,17 +5,17 @@ import DecreeSQLite
 import DecreeStorage
 import DecreeVirtualWorld
 
-/// The bounds of the production code. Many seeds make them small, because their effects would otherwise be rare.
+/// The limits of the production code. Many seeds make them small, because they would rarely be reached otherwise.
 struct SimulationLimits {
     var group = DecreePaxos.Settings()
     var shard = ShardLimits()
     var storage = StorageLimits()
     var gateway = GatewayLimits()
-    /// Whether event loops do a table's brief work themselves. Without it, every answer of a table takes its time.
+    /// Whether event loops run a table's short work inline. Otherwise every answer of a table takes virtual time.
     var runsInlineWork = false
-    /// What the caches of a node's tables share. With the largest value all tables are small, and soon give their shares up.
+    /// The cache budget that a node's tables share. With the largest value, all tables count as small and soon release their shares.
     var cacheBytes: Int?
-    /// Without it, a table's files are synced and truncated at once.
+    /// If nil, a table's files are synced and truncated in one step.
     var pacing: FileLayer.Pacing?
 
     var checkpointFrames: Int {
@@ -32,7 +32,7 @@ struct SimulationLimits {
         storage.diskReserveBytes = 100_000
     }
 
-    /// Over long distances, windows stay large enough for a replica to catch up within the settling time.
+    /// Draws the limits from the seed. Over long distances, windows stay large enough for a replica to catch up within the settling time.
     init(seed: UInt64, isWide: Bool) {
         self.init()
         var random = SeededRandom(seed: seed, .limits)
@@ -48,28 +48,28 @@ struct SimulationLimits {
         shard.readsWaitingAtReplicaMax = random.pick([16384, 16384, 6])
         shard.unansweredClientWritesMax = random.pick([8000, 8000, 12, 4])
         shard.unansweredClientReadsMax = random.pick([16384, 16384, 6])
-        // Five nodes that keep short sessions alive over long distances would never all be at rest at the end.
+        // Five distant nodes that keep short sessions alive would never all be idle at the end.
         shard.sessionTimeToLive = random.pick([600, 600, 20, isWide ? 20 : 6].map { TimeSpan.milliseconds($0 * 1000) })
         drawLog(&random)
         if seed >= 10_000, !seed.isMultiple(of: 2) { cacheBytes = random.pick([4 << 30, 40_000]) }
         if seed >= 10_000, seed.isMultiple(of: 3) {
             pacing = FileLayer.Pacing(syncedBytes: 64 << 10, truncatedBytes: 40 << 10, rests: false)
         }
-        // With few steps, the longer scripts or all of them run on their own thread.
+        // With a small instruction budget, the longer scripts or all of them run on their own thread.
         shard.procedureInstructionsMax = random.pick([1_000_000, 1_000_000, 1_000_000, 1_500, 1_500, 1])
         if seed.isMultiple(of: 2) { shard.loggedOutcomeBytesMax = 200 }
     }
 
-    /// Production allows a message twice the bytes of a command.
+    /// In production, a message may be twice as large as a command.
     var messageBytesMax: Int { 2 * gateway.commandBytesMax }
 
-    /// Whether the queues and the log have room for the load, so that splits and moves have to end beside it.
+    /// Whether the queues and the log have enough capacity for the load. If so, splits and moves must finish under load.
     var hasUsualQueues: Bool {
         min(shard.queuedProposalsMax, shard.readsWaitingAtReplicaMax, shard.unansweredClientWritesMax, shard.unansweredClientReadsMax)
             > 1000 && storage.logBytesMax > 1 << 20
     }
 
-    /// Whole nodes have more load, and their splits have to keep up with it.
+    /// Adjusts the limits for whole nodes, which have more load. Their splits must keep up with it.
     mutating func fit(_ plan: ClusterPlan, seed: UInt64, isWide: Bool) {
         var random = SeededRandom(seed: seed &+ 1 << 48, .wholeNode)
         let usual = SimulationLimits()
@@ -84,7 +84,7 @@ struct SimulationLimits {
         shard.keyMoveElementsPerReadMax = random.pick(isWide ? [256, 16, 16] : [256, 16, 4, 4])
         gateway.workUnitsPerShardMax = random.pick([gateway.workUnitsPerShardMax, gateway.workUnitsPerShardMax, 24])
         storage.elementsReadBeforeYield = random.pick([storage.elementsReadBeforeYield, 8, 1])
-        // With little work in a step, ordinary commands take several.
+        // With a small work budget per step, ordinary commands take several steps.
         var steps = SeededRandom(seed: seed &+ 2 << 48, .wholeNode)
         shard.longCommandStepWorkUnitsMax = steps.pick([shard.longCommandStepWorkUnitsMax, 400, 60, 60, 20])
         if steps.pick([false, true]) {
@@ -112,7 +112,8 @@ struct SimulationLimits {
         storage.ledgerWALFramesMax = random.pick([16_384, checkpointFrames * 2])
         // These limits hold however much space is free, so that readers often stop writes.
         storage.freeBytesMinForWALGrowth = .max
-        // No reader can end during a simulated attempt, since all run on one thread. So the attempts come as often as SQLite looks in a real one.
+        // No reader can end during a simulated attempt, since everything runs on one thread. So attempts repeat as often as SQLite polls
+        // during a real one.
         storage.blockedBatchRetryMilliseconds = 25
         storage.tableWALFramesMax = random.pick([65_536, checkpointFrames * 2])
         storage.diskReserveBytes = random.pick([100_000, 30_000, 400_000])

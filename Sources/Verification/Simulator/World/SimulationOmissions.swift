@@ -1,7 +1,7 @@
 import DecreeVirtualWorld
 
-/// Parts that a run omits from what its seed determines, so that less is left to examine. The rest stays the same, except where it depends
-/// on an omitted part.
+/// The parts of a seed's run that are left out, to make a failure easier to examine. The rest stays the same, except where it depends on an
+/// omitted part.
 package struct SimulationOmissions: Hashable, Sendable {
     /// Names of the omitted faults.
     package var faults: [String] = []
@@ -39,7 +39,7 @@ package struct SimulationOmissions: Hashable, Sendable {
     }
 }
 
-/// What a run reports while it is in progress. The caller then knows it even if the run ends the process.
+/// What a run reports while it is in progress, so that the caller has it even if the run crashes the process.
 package enum SimulationEvent: Sendable {
     case began(nodes: Int, shards: Int, loadMilliseconds: Int)
     /// A fault. Omitted faults are reported and numbered too.

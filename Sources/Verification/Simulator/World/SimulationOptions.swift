@@ -21,14 +21,14 @@ package struct SimulationOptions: Hashable, Sendable {
     package var nodeCount: Int?
     package var shardCount: Int?
     package var omissions = SimulationOmissions()
-    /// A fixed course of events that replaces the random faults.
+    /// A fixed sequence of events that replaces the random faults.
     package var scenario: Scenario? { didSet { if scenario?.hasWholeNodes == true { isWholeNode = true } } }
     package var planned: PlannedFault?
     /// The number of a node, from 1. The run records all its disk calls.
     package var recordsCallsOfNode: Int?
     /// Gives shards witnesses, whatever the seed draws.
     package var forcesWitnesses = false
-    /// How all shards read throughout the run; nil if the seed decides.
+    /// The read mode of all shards throughout the run; nil if the seed decides.
     package var reads: ReadMode?
     /// Runs the nodes with their gateways and scripts. Clients speak RESP, and an operator changes the map.
     package var isWholeNode = false
@@ -55,7 +55,7 @@ package struct SimulationOptions: Hashable, Sendable {
     /// Whether one node is away while another one loses its directory and is replaced. This happens in some runs of five nodes.
     var hasAbsence: Bool { !isWholeNode && scenario == nil && planned == nil && nodeCount ?? 5 == 5 && draws(.absence, perMille: 40) }
 
-    /// Whether a disk loses, misdirects and changes what tables write. This happens in some runs.
+    /// Whether a disk loses, misdirects and corrupts the writes of tables. This happens in some runs.
     var hasBadPages: Bool { scenario == nil && planned == nil && !hasAbsence && draws(.badPages, perMille: 250) }
 
     /// Whether shards have replicas on some nodes only, and get other members under load. This happens in some runs of five nodes.
@@ -66,7 +66,7 @@ package struct SimulationOptions: Hashable, Sendable {
         isPlain && shardCount != 1 && !hasAbsence && !changesMembers && draws(.transfers, perMille: shardCount == nil ? 100 : 400)
     }
 
-    /// Whether clients only read most of the time, so that faults meet quiescent groups. This happens in some runs.
+    /// Whether clients send only reads for most of the run, so that faults hit quiescent groups. This happens in some runs.
     var hasLulls: Bool { isPlain && draws(.lulls, perMille: 250) }
 
     /// Whether some replicas are witnesses. This happens in some runs. Tests and mutants rely on the runs of low seeds, which draw none.
@@ -78,16 +78,17 @@ package struct SimulationOptions: Hashable, Sendable {
     /// Whether running nodes adopt new maps. Like witnesses, low seeds do not draw this.
     var changesMaps: Bool { isPlain && seed >= 10_000 && draws(.maps, perMille: movesKeys ? 600 : 100) }
 
-    /// Whether the run has the clients and faults that aim at early learning and read leases. Tests and mutants name lower seeds.
+    /// Whether the run has the clients and faults that target early learning and read leases. Tests and mutants rely on lower seeds, which
+    /// draw none.
     var aimsAtDistance: Bool { scenario == nil && planned == nil && recordsCallsOfNode == nil && (seed >= 80_000 || reads != nil) }
 
-    /// Whether the cluster has `replace: automatic`. Tests and mutants name lower seeds.
+    /// Whether the cluster has `replace: automatic`. Tests and mutants rely on lower seeds, which never draw it.
     var replacesAutomatically: Bool { seed >= 90_000 && draws(.replacement, perMille: 500) }
 
     /// Whether shards have `reads: everywhere`, at least some of them for some time.
     var hasReadLeases: Bool { reads.map { $0 == .everywhere } ?? (aimsAtDistance && draws(.readLeases, perMille: 550)) }
 
-    /// Whether shards differ in how they read, and change that under load.
+    /// Whether shards have different read modes, and switch them under load.
     var switchesReads: Bool { reads == nil && hasReadLeases && draws(.readSwitches, perMille: 450) }
 
     /// The feature level of the release with which all nodes start; nil for the newest. Low seeds draw only the first release.
@@ -122,7 +123,7 @@ package struct SimulationOptions: Hashable, Sendable {
     /// The arguments of `replayCommand`.
     package var arguments: [String] { Self.arguments(in: replayCommand) }
 
-    /// Splits a command as a shell does, as far as the quotes of `replayCommand` need it, and leaves the program out.
+    /// Splits a command into arguments as a shell does, without the program's name. It handles only the quoting of `replayCommand`.
     package static func arguments(in command: String) -> [String] {
         let words = command.split(separator: "\"", omittingEmptySubsequences: false).enumerated().flatMap { index, part in
             index % 2 == 1 ? [String(part)] : part.split(separator: " ").map(String.init)

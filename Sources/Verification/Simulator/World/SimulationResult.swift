@@ -8,7 +8,7 @@ package struct SimulationResult: Codable, Sendable {
     package internal(set) var transcript: [String] = []
     /// The error messages with which storage has ended a process.
     package internal(set) var endings: [String] = []
-    /// The calls of the node that `recordsCallsOfNode` names. They stay in the run's process.
+    /// The disk calls of the node that `recordsCallsOfNode` names. They are not encoded, so other processes do not get them.
     package internal(set) var diskCalls: [DiskCall] = []
 
     private enum CodingKeys: CodingKey { case digest, violations, statistics, transcript, endings }
@@ -21,7 +21,7 @@ package struct SimulationStatistics: Codable, Hashable, Sendable {
     package var virtualMilliseconds = 0.0
     package var commandsAcknowledged = 0
     package var localReads = 0
-    /// Slots that a follower has applied before its leader knew them to be chosen.
+    /// The number of slots that a follower applied before its leader knew them to be chosen.
     package var earlyChoices: Int = 0
     /// Linearizable reads of a follower's table. A batch counts once.
     package var holderReads: Int = 0

@@ -13,12 +13,12 @@ final class VirtualExecutor: StorageExecutor {
     }
 
     private let work = Mutex<[Work]>([])
-    /// Set by its thread while that has nothing to do.
+    /// Set by the executor's thread while that thread has no work.
     let isIdle = Atomic(false)
     let allowsInlineWork = Atomic(false)
-    /// Work has been done on the event loop, and its thread has not looked at the results yet.
+    /// Whether work ran inline on the event loop, and the executor's thread has not processed the results yet.
     let hasRunInline = Atomic(false)
-    /// The virtual time that the current piece of work takes.
+    /// The virtual time that the current work item takes.
     let latency = Mutex<TimeSpan>(.zero)
 
     func enqueue(_ body: @escaping @Sendable () -> Void) { work.withLock { $0.append(Work(delay: nil, body: body)) } }
@@ -52,13 +52,13 @@ final class VirtualExecutor: StorageExecutor {
     }
 }
 
-/// The thread of one file. It does one piece of work after the other. Each takes some virtual time, and its effect reaches the disk at the
+/// The simulated thread of one file. It runs work items one at a time. Each takes some virtual time, and its effect reaches the disk at the
 /// end of that time.
 final class VirtualThread {
     let executor = VirtualExecutor()
     /// The checks of the file that this thread writes.
     var file: FileCheck?
-    /// Examines what a piece of work has left on the disk, before its results are reported.
+    /// Examines what a work item left on the disk, before its results are reported.
     var inspect: (() -> Void)?
     /// Called when the thread gets work.
     var willWork: (() -> Void)?
@@ -108,7 +108,7 @@ final class VirtualThread {
         process.simulation.after(time) { [weak self] in
             guard let self, !isOver else { return }
             let body = queue.removeFirst()
-            // A slice keeps the work that it has dropped alive.
+            // An `ArraySlice` would keep the removed closures alive.
             if queue.isEmpty { queue = [] }
             isBusy = false
             let bytesBefore = process.node.bytesWrittenToLogs
@@ -116,7 +116,7 @@ final class VirtualThread {
             if !process.node.disk.isHalted { inspect?() }
             if let problem = file?.logProblem(since: bytesBefore) { process.simulation.fail("\(problem) (\(process.node.id))") }
             process.storageHasWorked()
-            // The work may have handed more to this thread, and to others.
+            // The work may have enqueued more, on this thread and on others.
             if !isOver { process.fetchStorageWork() }
         }
     }
