@@ -4,7 +4,7 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// HGETALL of hashes with ten fields of 32 bytes, each hash once, from the table's file.
+/// Measures `HGETALL` of hashes with ten fields of 32 bytes. Each hash is read once, from the table's file.
 func measureCollections(_ results: inout Results) throws {
     try results.measure("table-hgetall-1", [.allocations, .reads]) {
         let fields: [[UInt8]] = (0..<Sample.fieldCount).flatMap { [Array("field\($0)".utf8), Array(Sample.value.prefix(32))] }
@@ -27,7 +27,7 @@ func measureCollections(_ results: inout Results) throws {
     }
 }
 
-/// The operations of hashes can only be made by parsing a request.
+/// Parses a request, which is the only way to create a hash operation.
 private func parse(_ name: String, _ operands: [[UInt8]]) -> ParsedCommand? {
     guard let command = Catalog.commands.first(where: { $0.description.name == name }) else { return nil }
     return try? CopiedArguments([Array(name.utf8)] + operands).with { try CommandParser.unlimited.parse(command, $0, in: .first) }

@@ -1,6 +1,6 @@
 import DecreePaxos
 
-/// What `Group.step` allocates for each command, at the leader and at a follower.
+/// Measures what `Group.step` allocates for each command, at the leader and at a follower.
 func measureCore(_ results: inout Results) throws {
     for batch in [1, 64] {
         try results.measure("core-leader-\(batch)", [.allocations]) {
@@ -19,7 +19,7 @@ private func coreTurns(ofBatch batch: Int) -> (leader: Counts, followers: Counts
     let commands = (1...UInt64(batch)).map { Sample.command($0) }
     var leader = Counts()
     var followers = Counts()
-    // Until as much of the log stays in memory as ever will, so that each turn also gives some up.
+    // Warm up until the log in memory has reached its limit, so that each turn also evicts entries.
     let warmUp = 2 * Settings().retainedEntriesMax / batch
     for _ in 0..<warmUp { group.propose(commands, leader: &leader, followers: &followers) }
     leader = Counts()

@@ -1,6 +1,6 @@
 import DecreePaxos
 
-/// A leader and its two followers: what one says arrives at once, and what is written is synced at once. Time stands still.
+/// A leader and its two followers. Messages arrive and writes are synced immediately, and time stands still.
 struct CoreGroup {
     private static let leader = 0
 
@@ -30,12 +30,12 @@ struct CoreGroup {
 
     var chosenUpTo: Slot { replicas[Self.leader].chosenUpTo }
 
-    /// The leader proposes a batch, hears that both followers have accepted it, and applies it.
+    /// The leader proposes a batch, gets both followers' acceptances, and applies it.
     mutating func propose(_ commands: [[UInt8]], leader: inout Counts, followers: inout Counts) {
         settle(.proposed(commands, stamp: Stamp(rawValue: 1)), &leader, &followers)
     }
 
-    /// Lets everything happen that follows from an input at the leader.
+    /// Gives the leader an input, and delivers messages until none is left.
     private mutating func settle(_ input: Input, _ leader: inout Counts, _ followers: inout Counts) {
         var mail = take(input, at: Self.leader, &leader)
         var next = 0
@@ -47,7 +47,8 @@ struct CoreGroup {
         }
     }
 
-    /// Counts what the core does about an input, and about the receipts of what it asks for; not what is made to hand them over.
+    /// Steps a replica with an input, and with the completions of the work that it requests. Counts only the core's work, not the creation
+    /// of those inputs.
     private mutating func take(_ input: Input, at index: Int, _ counts: inout Counts) -> [Envelope] {
         let before = Counts.ofThread
         let output = replicas[index].step(input, at: now)

@@ -1,6 +1,6 @@
 import DecreeCCounters
 
-/// What this thread has asked of the allocator and of files; the difference of two moments is what was done between them.
+/// This thread's allocations and file operations. The difference of two readings is the work done between them.
 struct Counts {
     var allocations = 0
     var reads = 0
@@ -8,7 +8,7 @@ struct Counts {
     var bytesWritten = 0
     var syncs = 0
 
-    /// Since the thread began.
+    /// The totals since the thread began.
     static var ofThread: Counts {
         let counters = call_counters_of_thread()
         var counts = Counts()
@@ -20,7 +20,7 @@ struct Counts {
         return counts
     }
 
-    /// Takes in what has been done since `earlier`, on this thread.
+    /// Adds what this thread has done since `earlier`.
     mutating func add(since earlier: Counts) {
         let now = Self.ofThread
         allocations += now.allocations - earlier.allocations

@@ -1,4 +1,4 @@
-/// A count that is held against a threshold. Bytes are for one command, and the others for 1,000, since a batch shares what it costs.
+/// A count that is compared with a threshold. Bytes are per command. The others are per 1,000 commands, since a batch shares its costs.
 enum Gate: CaseIterable {
     case allocations
     case reads
@@ -6,8 +6,8 @@ enum Gate: CaseIterable {
     case bytesWritten
     case syncs
 
-    /// By how much a count may differ from its threshold. The same work counts the same on every run; what is allowed is what happens
-    /// once in a run (a buffer that grows later, a page more), and not with every command.
+    /// By how much a count may differ from its threshold. The same work gives the same counts on every run. The tolerance covers one-off
+    /// costs (a buffer that grows later, one more page), but not costs per command.
     var tolerance: Int {
         switch self {
         case .allocations: 10
@@ -19,7 +19,7 @@ enum Gate: CaseIterable {
 }
 
 extension Counts {
-    /// Rounded up, so that what happens seldom is not nothing.
+    /// The count in the gate's unit. It is rounded up, so that a rare event does not count as zero.
     func value(of gate: Gate, commands: Int) -> Int {
         func share(_ count: Int) -> Int { (count + commands - 1) / commands }
         return switch gate {

@@ -1,8 +1,8 @@
 import DecreeStorage
 
-/// Commits of a batch each, with their checkpoints, over rows that were given up: what a turn of a replica hands over to its ledger.
+/// Measures the ledger's work for one turn of a replica: the commit of a batch over compacted rows, including checkpoints.
 func measureLedger(_ results: inout Results) throws {
-    // So many turns that the write-ahead log is full within them.
+    // Each case has enough turns to fill the write-ahead log.
     for (batch, turns) in [(1, 1024), (8, 1024), (64, 128), (512, 32)] {
         try results.measure("ledger-turn-\(batch)", Gate.allCases) {
             let replica = try MeasuredReplica()

@@ -5,18 +5,18 @@ import DecreeShardState
 import DecreeStorage
 import Foundation
 
-/// Does the work at once, on the caller's thread. What is to be done later is not: nothing takes place but what is counted.
+/// Runs work immediately, on the caller's thread. Delayed work is dropped, so that only the measured work runs.
 struct InlineExecutor: StorageExecutor {
     func enqueue(_ work: @escaping @Sendable () -> Void) { work() }
 
     func enqueue(after delay: DecreePaxos.TimeSpan, _ work: @escaping @Sendable () -> Void) {}
 }
 
-/// A replica's files in a directory of their own, which goes with it.
+/// A replica's files, in a temporary directory that is deleted with this object.
 final class MeasuredReplica {
     private let nodeDirectory: String
     private var replica: OpenReplica
-    /// The last slot that was made an entry of.
+    /// The slot of the last entry that was created.
     private var last: UInt64 = 0
     /// The chosen index that the ledger was last given.
     private var chosenWritten: UInt64 = 0
@@ -33,7 +33,7 @@ final class MeasuredReplica {
         try? FileManager.default.removeItem(atPath: nodeDirectory)
     }
 
-    /// From the disk, with nothing in memory.
+    /// Reopens the replica from the disk, with nothing cached in memory.
     func reopen() throws {
         Self.close(replica)
         replica = try Self.open(nodeDirectory)
@@ -42,14 +42,15 @@ final class MeasuredReplica {
     var ledger: LedgerStore { replica.ledger }
     var table: TableStore { replica.table }
 
-    /// The log's next entries. `write` gives a slot's write, if that is no SET.
+    /// The log's next entries. `write` gives a slot's mutation, or nil for the default `SET`.
     func entries(_ count: Int, write: (UInt64) -> Mutation? = { _ in nil }) -> [SlottedEntry] {
         let first = last + 1
         last += UInt64(count)
         return (first...last).map { Sample.entry($0, write($0)) }
     }
 
-    /// As the core would have them written: the chosen index comes along now and then only, and names what was written before.
+    /// The ledger write that the core would make for these entries. It carries the chosen index only now and then, and that index covers
+    /// only earlier writes.
     func write(of entries: [SlottedEntry]) -> LedgerWrite {
         writeNumber += 1
         let chosen = entries[0].slot.rawValue - 1
@@ -58,7 +59,7 @@ final class MeasuredReplica {
         return LedgerWrite(number: writeNumber, entries: entries, chosenUpTo: isDue ? Slot(chosen) : nil)
     }
 
-    /// Writes and applies each key once, and says that all of it is chosen.
+    /// Writes and applies each key once, and records all entries as chosen.
     func fill(with mutation: (UInt64) -> Mutation? = { _ in nil }) {
         while last <= UInt64(Sample.keys) {
             let entries = entries(500, write: mutation)
@@ -73,7 +74,7 @@ final class MeasuredReplica {
     /// How many slots the log keeps.
     private static let tail: UInt64 = 2048
 
-    /// Commits, and lets the log give up what its tail does not need, now and then, as if the table were always durable.
+    /// Commits the write, and now and then compacts the log down to its tail, as if the table were always durable.
     func commit(_ write: LedgerWrite) {
         if write.chosenUpTo != nil {
             let last = write.entries[0].slot.rawValue - 1
@@ -82,7 +83,7 @@ final class MeasuredReplica {
         ledger.commit(write)
     }
 
-    /// Writes so much that from now on rows are written over others, which were given up, and begins anew with an empty write-ahead log.
+    /// Writes enough that new rows overwrite compacted ones from now on, and reopens the replica with an empty write-ahead log.
     func fillLog() throws {
         while last < 3 * Self.tail {
             let entries = entries(512)
@@ -97,7 +98,7 @@ final class MeasuredReplica {
             cluster: "demo", nodeName: "dc1", node: NodeID(rawValue: 1), shardName: "shard1", shard: ShardID(rawValue: 7))
         let executor = InlineExecutor()
         var limits = StorageLimits()
-        // What is applied goes into the file within a run, in batches as under load.
+        // Applied entries must reach the file within a run, in batches as under load.
         limits.entriesPerBatchMax = 4096
         return try ReplicaDirectory(nodeDirectory: nodeDirectory, owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor, handlers: handlers,
@@ -110,7 +111,7 @@ final class MeasuredReplica {
         replica.snapshots.close()
     }
 
-    /// Counts are of what went well.
+    /// Traps on any failure or wrong answer, so that only successful work is counted.
     private static let handlers = StorageHandlers(
         onCompletion: { event in
             guard case .readsAnswered(let answers) = event else { return }

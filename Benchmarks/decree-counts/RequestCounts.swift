@@ -1,13 +1,13 @@
 import DecreeRESP
 import DecreeRESPWriter
 
-/// Finding the requests of a pipeline, and their arguments, in what a client has sent.
+/// Measures scanning a client's bytes for the requests of a pipeline, and for their arguments.
 func measureRequests(_ results: inout Results) throws {
     let requests = 64
     let bytes = (1...UInt64(requests)).flatMap { Reply.strings([Array("SET".utf8), Sample.key($0), Sample.value]).bytes(as: .resp2) }
     try results.measure("resp-scan-64", [.allocations]) {
         var scanner = RequestScanner()
-        // Room for a request's arguments is made with a client's first.
+        // Warm up: the buffer for arguments is allocated with a client's first request.
         try scan(bytes, with: &scanner, expecting: requests)
         let counts = try Counts.of { try scan(bytes, with: &scanner, expecting: requests) }
         return (counts, requests)

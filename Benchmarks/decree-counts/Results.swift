@@ -5,7 +5,7 @@ struct Results {
     /// The contents of a file of thresholds.
     var text: String { counts.map { "\($0.key) \($0.value.value)\n" }.sorted().joined() }
 
-    /// Keeps the highest counts of three runs. A run before them makes what is made once in a process.
+    /// Keeps the highest counts of three runs. A warm-up run before them pays the process's one-time costs.
     mutating func measure(_ name: String, _ gates: [Gate], _ run: () throws -> (counts: Counts, commands: Int)) throws {
         let runs = try (0...3).map { _ in try run() }.dropFirst()
         for gate in gates { counts["\(name) \(gate)"] = (gate, runs.map { $0.counts.value(of: gate, commands: $0.commands) }.max() ?? 0) }

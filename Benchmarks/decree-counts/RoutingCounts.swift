@@ -1,6 +1,6 @@
 import DecreeSharding
 
-/// Which of 26 shards owns a key.
+/// Measures finding which of 26 shards owns a key.
 func measureRouting(_ results: inout Results) throws {
     try results.measure("routing-26", [.allocations]) {
         let keys = (0..<1000).map { [UInt8(ascii: "a") + UInt8($0 % 26)] + Sample.key(UInt64($0)) }

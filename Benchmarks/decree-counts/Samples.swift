@@ -7,13 +7,13 @@ import DecreeSharding
 /// The commands of a load as `decree bench` sends it: keys of 16 bytes, values of 256.
 enum Sample {
     static let keys = 10_000
-    /// Of each hash.
+    /// The number of fields in each hash.
     static let fieldCount: Int = 10
 
     private static let session = SessionID(node: 1, random: 42)
     private static let ballot = Ballot(round: 1, node: NodeID(rawValue: 1))
 
-    /// Neighbours in time are not neighbours in the table.
+    /// The key for a number. Consecutive numbers give keys that are far apart in the table.
     static func key(_ number: UInt64) -> [UInt8] {
         let place = number % UInt64(keys) * 7919 % UInt64(keys)
         let digits = Array(String(place).utf8)
@@ -22,7 +22,7 @@ enum Sample {
 
     static let value = [UInt8](repeating: UInt8(ascii: "v"), count: 256)
 
-    /// As it stands in the log at a slot; the session is opened at slot 1.
+    /// The encoded command for a slot of the log. Slot 1 opens the session.
     static func command(_ slot: UInt64, _ write: Mutation? = nil) -> [UInt8] {
         let mutation: Mutation = slot == 1 ? .openSession(timeToLive: 1 << 40) : write ?? .write(SetString(key: key(slot), value: value))
         return SessionCommand(session: session, sequence: slot, answeredBelow: slot > 64 ? slot - 64 : 1, mutation: mutation).bytes

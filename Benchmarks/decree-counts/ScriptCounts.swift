@@ -12,7 +12,7 @@ import NIOCore
 import NIOEmbedded
 import Synchronization
 
-/// A script's way through the leader's table: it runs on the rows, and its entry is encoded, decoded and applied.
+/// Measures a script's path through the leader's table: it runs on the rows, and its entry is encoded, decoded and applied.
 func measureScripts(_ results: inout Results) throws {
     let limiter = "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('EXPIRE', KEYS[1], 600) end return n"
     let queue = """

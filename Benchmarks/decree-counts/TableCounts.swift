@@ -3,7 +3,8 @@ import DecreeReplica
 import DecreeShardState
 import DecreeStorage
 
-/// What is chosen is applied in memory, and written into the table's file 4,096 entries at a time; reads are of keys that exist.
+/// Measures applies and reads. Chosen entries are applied in memory, and written to the table's file 4,096 at a time. All keys that are
+/// read exist.
 func measureTable(_ results: inout Results) throws {
     for batch in [1, 64] {
         try results.measure("table-apply-\(batch)", Gate.allCases) {
@@ -33,7 +34,7 @@ func measureTable(_ results: inout Results) throws {
     try results.measure("table-replay-long-string", [.allocations]) { try countReplayOfReads() }
 }
 
-/// A start applies entries that only look at a long string. It has to keep that string, and not read it for each.
+/// Measures a start that replays entries which only compare a long string. It must cache that string, and not read it again for each entry.
 private func countReplayOfReads() throws -> (counts: Counts, commands: Int) {
     let replica = try MeasuredReplica()
     let key = Array("long".utf8)
@@ -44,7 +45,7 @@ private func countReplayOfReads() throws -> (counts: Counts, commands: Int) {
     return (try Counts.of { try replica.reopen() }, commands)
 }
 
-/// Each key once, as a client of many would ask for it.
+/// Reads each key once, in batches, as many clients would.
 private func countReads(ofBatch batch: Int, _ replica: MeasuredReplica) -> (counts: Counts, commands: Int) {
     let turns = 8192 / batch
     let reads = (0..<turns).map { turn in

@@ -2,7 +2,7 @@ import DecreePaxos
 import DecreeWire
 import NIOCore
 
-/// An `accept` of eight entries, as a datagram holds it.
+/// Measures encoding and decoding a datagram with an `accept` of eight entries.
 func measureWire(_ results: inout Results) throws {
     let rounds = 128
     let entries = (1...8).map { Sample.entry($0).entry }

@@ -11,7 +11,7 @@ import Testing
 @Suite struct BatchCacheTests {
     private static let keyCount = 2000
 
-    /// The replica writes its batch when it closes.
+    /// Commits and applies the entries. The replica writes its batch when it closes.
     private func write(_ entries: [SlottedEntry], on machine: Machine) throws {
         var limits = StorageLimits()
         limits.batchPageCacheBytesMin = 32 << 10
@@ -27,7 +27,7 @@ import Testing
         replica.close()
     }
 
-    /// The TTLs have another order than the rows, so their index changes at random places.
+    /// The TTLs are in a different order from the rows, so their index changes at random positions.
     @Test(arguments: ["PERSIST k#", "SET k# w", "DEL k#"]) func aBatchThatChangesAnIndexWritesEachPageOnce(line: String) throws {
         let machine = try Machine(seed: 1)
         let table = "/node/shard1/table-000001.sqlite"

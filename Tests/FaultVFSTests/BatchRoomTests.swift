@@ -29,7 +29,7 @@ import Testing
             handlers: reports.handlers, environment: environment, random: { 0xABC })
     }
 
-    /// Applies `deletes` when only the reserve of 2 MiB is free. One transaction of them all would take more.
+    /// Applies `deletes` when only the reserve of 2 MiB is free. A single transaction for all of them would need more.
     private func run(fill: [String], deletes: [String], stepCount: Int = 0) throws {
         let entries = [opening] + zip(UInt64(2)..., fill + deletes).map { entry($0, .request($1), answeredBelow: $0) }
         let filling = Array(entries.dropLast(deletes.count))
@@ -51,7 +51,7 @@ import Testing
         return try table.integer("SELECT count(*) FROM \(name)")
     }
 
-    /// Divides `count` names, which are `distance` apart, among commands.
+    /// Builds commands that begin with `start`, and together take `count` numeric names that are `distance` apart.
     private func commands(_ start: String, count: Int = 600, namesOfEach: Int, distance: Int) -> [String] {
         stride(from: 0, to: count, by: namesOfEach).map { first in
             start + (first..<first + namesOfEach).map { " \(10_000 + distance * $0)" }.joined()
@@ -78,7 +78,7 @@ import Testing
         #expect(try rowCount(of: "element_rows") == 6)
     }
 
-    /// The stream's own count is 1.
+    /// The stream's own element count is only 1.
     @Test func pendingEntriesFitIntoTheReserve() throws {
         let consumer = String(repeating: "x", count: 700)
         let reads = Array(repeating: "XREADGROUP GROUP group \(consumer) COUNT 100 STREAMS stream >", count: 30)
@@ -87,7 +87,7 @@ import Testing
         #expect(try rowCount(of: "element_rows") == 0)
     }
 
-    /// Counted like neighbours, 512 of them would go in one step.
+    /// If they were counted like adjacent rows, 512 of them would be deleted in one step.
     @Test func longValuesAreDeletedInSmallerSteps() throws {
         let fill = (0..<900).map { "HSET hash \($0) " + String(repeating: "x", count: 3000) }
         try run(fill: fill, deletes: ["DEL hash"], stepCount: 4)
@@ -106,7 +106,7 @@ import Testing
         #expect(try rowCount(of: "element_rows") == 0)
     }
 
-    /// Opens a replica that has 8 MB to return, and as much to keep.
+    /// Opens a replica whose table has 8 MB of deleted data to reclaim, and about as much live data.
     private func openBeforeShrinking(isOfElements: Bool) throws -> OpenReplica {
         let value = " " + String(repeating: "x", count: 3000)
         let gone = (0..<2000).map { (isOfElements ? "HSET hash \($0)" : "SET \($0)") + value }
@@ -122,7 +122,8 @@ import Testing
         return try open()
     }
 
-    /// While a reader stays, steps only lengthen the write-ahead log. They would take the room that other shards need for their deletes.
+    /// While a reader is open, shrinking only lengthens the write-ahead log. It would take the space that other shards need for their
+    /// deletes.
     @Test(arguments: [true, false]) func besideAReaderShrinkingLeavesTheReserveAlone(isOfElements: Bool) throws {
         try machine.environment.fileSystem.preallocateFile("/node/RESERVE", byteCount: 2 << 20)
         let replica = try openBeforeShrinking(isOfElements: isOfElements)
@@ -138,7 +139,7 @@ import Testing
         #expect(try rowCount(of: "element_rows") == 0)
     }
 
-    /// The steps have no slot, so the table is durable all the while.
+    /// Shrinking steps have no slot, so the table counts as durable throughout.
     @Test func afterAReaderTheSpaceOfStepsComesBackWithoutAWrite() throws {
         let replica = try openBeforeShrinking(isOfElements: false)
         defer { replica.close() }
@@ -192,7 +193,7 @@ import Testing
         try reader.execute("COMMIT")
     }
 
-    /// On its usual schedule it would reach 4 MB.
+    /// On its usual schedule the ledger's write-ahead log would reach 4 MB.
     @Test func onAFullDiskTheWriteAheadLogOfTheLedgerStaysShort() throws {
         machine.disk.setCapacity(bytes: 32 << 20)
         let replica = try open(reserve: 128 << 20)
@@ -204,7 +205,7 @@ import Testing
         #expect(try machine.environment.fileSystem.byteCount(of: "/node/shard1/ledger.sqlite-wal") ?? 0 < 1 << 20)
     }
 
-    /// Applies scattered deletes while there is much space, and then leaves 2 MiB for their batch.
+    /// Applies scattered deletes while there is plenty of space, and then leaves only 2 MiB for their batch.
     private func stallBatch(of deletes: [String]) throws -> OpenReplica {
         try run(fill: (10_000..<11_800).map { "SET \($0) " + String(repeating: "x", count: 1200) }, deletes: [])
         machine.disk.setCapacity(bytes: 1 << 30)
@@ -287,7 +288,7 @@ import Testing
         #expect(machine.environment.fileSystem.freeBytes(in: "/node") ?? 0 > 1 << 20)
     }
 
-    /// Another program might take the space that it frees.
+    /// If the log were truncated, another program might take the freed space.
     @Test func aWriteAheadLogKeepsTheSpaceThatItHadBeforeTheDiskWasFull() throws {
         let replica = try open(replicaCount: 64)
         defer { replica.close() }

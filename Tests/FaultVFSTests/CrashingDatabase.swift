@@ -17,7 +17,7 @@ struct CrashingDatabase {
         random = SplitMix64(seed: seed)
     }
 
-    /// The first violated property; nil if all hold.
+    /// Crashes the database this many times. Returns the first violated property, or nil if all hold.
     mutating func violation(crashes: Int) throws -> String? {
         for crash in 1...crashes {
             let stop = Nth(Int.random(in: 1...150, using: &random))
@@ -30,7 +30,7 @@ struct CrashingDatabase {
         return nil
     }
 
-    /// The number of the last commit that returned.
+    /// Commits until the power fails. Returns the number of the last commit that returned.
     private mutating func commitUntilCrash() -> Int {
         var acknowledged = states.count - 1
         do {

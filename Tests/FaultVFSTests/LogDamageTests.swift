@@ -60,7 +60,7 @@ import Testing
         #expect(found > offsets.count / 2)
     }
 
-    /// SQLite would take the log for empty. A table that lags behind would not show the loss.
+    /// SQLite would treat the log as empty. A table that lags behind would not reveal the loss.
     @Test(arguments: [512, 4096]) func zerosAtTheStartOfALedgersLogAreFound(byteCount: Int) throws {
         let run = try killedRun(ReplicaScript(writes: 12, payload: 3000, restartEvery: nil))
         try run.machine.environment.fileSystem.write([UInt8](repeating: 0, count: byteCount), to: Self.ledgerLog, at: 0)

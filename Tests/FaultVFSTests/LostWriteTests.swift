@@ -7,7 +7,7 @@ import DecreeStorage
 import DecreeStorageFixtures
 import Testing
 
-/// A table is written, copied and installed at a peer, and one write of all this goes astray.
+/// A table is written, copied and installed at a peer, and one of these writes is lost or misdirected.
 @Suite struct LostWriteTests {
     private final class Node {
         let reports = Recorder()

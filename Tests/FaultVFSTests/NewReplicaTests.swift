@@ -15,7 +15,7 @@ import Testing
             handlers: Recorder().handlers, environment: machine.environment, random: { 0xABC })
     }
 
-    /// Two for the directories, four for the ledger, three for the table, and one for its sums.
+    /// Two for the directories, four for the ledger, three for the table, and one for its checksum file.
     @Test func aNewReplicaTakesTenSyncs() throws {
         let machine = try Machine(seed: 1)
         let syncCount = Atomic<Int>(0)
@@ -27,7 +27,7 @@ import Testing
         withExtendedLifetime(replica) { #expect(syncCount.load(ordering: .relaxed) == 10) }
     }
 
-    /// The template is made once, at any time of day. A simulation must not see that time.
+    /// The template file is created once, at some real time of day. A simulation must not see that time.
     @Test func aNewFileHasOnlyTheTimeOfItsMachine() throws {
         let machine = try Machine(seed: 1)
         let replica: OpenReplica = try open(on: machine)

@@ -87,7 +87,7 @@ import Testing
         waiting.close()
     }
 
-    /// Its own hashes would prove it.
+    /// The table's own hashes would wrongly prove it correct.
     @Test func aTableThatDiffersFromItsPeersIsNeverRepaired() throws {
         let replica = try RepairableReplica(memberCount: 3)
         var open = try replica.open()
@@ -119,7 +119,7 @@ import Testing
         #expect(replica.reports.seen.notices.isEmpty)
     }
 
-    /// The newest segment has the row ids of the first, whose rows stay behind the end of the log.
+    /// The newest segment reuses the row IDs of the first, whose old rows remain past the end of the log.
     @Test(arguments: [1, 3] as [UInt16], [false, true]) func afterAKillOnlyASingleMemberKnowsWhereItsLogEnds(
         memberCount: UInt16, isKilled: Bool
     ) throws {
@@ -151,7 +151,7 @@ import Testing
 
     @Test func aFrameWithTheRowsOfAFormerOneBringsNoFormerPromiseBack() throws {
         let (replica, log) = (try RepairableReplica(memberCount: 3, isKilled: true), ledger + "-wal")
-        // These write no acceptor, so the frame with the newest promise is no longer the last.
+        // The last commit does not write the `acceptor` table, so the frame with the newest promise is not the last frame.
         let running = try replica.open()
         for number: UInt64 in 1...3 { running.ledger.commit(LedgerWrite(number: number, promise: ballot(number + 7))) }
         running.ledger.commit(LedgerWrite(number: 4, entries: [set(303, "later", "1")]))
@@ -201,7 +201,7 @@ import Testing
             repaired.close()
             repairedCount += 1
         }
-        // Ten tables of the header, the log's root, and the pages of the two open entries.
+        // Beyond repair are the ten tables of the header, the log's root page, and the pages of the two open entries.
         #expect(repairedCount == pageCount - 13)
     }
 
@@ -222,7 +222,7 @@ import Testing
         #expect(repairedCount > length / 4120)
     }
 
-    /// The page that the frame was meant for has an older version, whose rows all have their checksums.
+    /// The page that the frame belonged to has an older version, whose rows all have valid checksums.
     @Test(arguments: [[0, 0, 3], [0, 0, 0, 0x65], [9, 9, 9, 9, 9, 9, 9, 9], [0, 0, 0, 0]] as [[UInt8]])
     func aFrameWithAnotherPageNumberLosesNoSyncedCommit(start: [UInt8]) throws {
         let log = ledger + "-wal"

@@ -9,7 +9,7 @@ import DecreeStorageFixtures
 import Foundation
 import Testing
 
-/// A closed replica on a simulated disk. Its log has dropped its beginning, and has two entries that are not chosen.
+/// A closed replica on a simulated disk. Its log is compacted, and has two entries that are not chosen.
 final class RepairableReplica {
     static let table = "/node/shard1/table-000001.sqlite"
     static let ledger = "/node/shard1/ledger.sqlite"
@@ -64,7 +64,7 @@ final class RepairableReplica {
             random: { 0xABC })
     }
 
-    /// The offset of the first page of this kind that has the text: 10 is a leaf of an index, and 13 one of a table.
+    /// The offset of the first page of this kind that contains the text. Kind 10 is an index leaf, and 13 a table leaf.
     func page(of path: String, kind: UInt8, with text: String) throws -> Int {
         let file = Data(try #require(machine.disk.contents(of: path)))
         return try #require(
@@ -76,7 +76,7 @@ final class RepairableReplica {
         try machine.environment.fileSystem.sync(path)
     }
 
-    /// Does what a running replica does when it meets a bad page.
+    /// Damages the table, and marks it as suspect, as a running replica does when it finds a bad page.
     func spoilTable(at offset: Int, with damage: [UInt8] = Array(repeating: 0, count: 512)) throws {
         try overwrite(Self.table, at: offset, with: damage)
         try mark(Self.table + "-suspect")

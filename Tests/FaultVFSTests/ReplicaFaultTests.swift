@@ -48,13 +48,13 @@ import Testing
         #expect(spoilt.failures > 100)
     }
 
-    /// SQLite takes the pages of a failed sync for clean. Only what was synced before the failure is reliable.
+    /// After a failed sync, SQLite treats its pages as clean. Only what was synced before the failure is reliable.
     @Test func aFailedSyncLosesNothingThoughItsPagesLookClean() throws {
         let spoilt = try spoil(.failedSync, [.sync], kind: .inputOutput)
         #expect(spoilt.failures > 10)
     }
 
-    /// The power fails in each operation of the next opening in turn.
+    /// The power fails at each operation of the next open in turn.
     @Test func aFailedSyncAndALossOfPowerWhileItIsPutRightLoseNothing() throws {
         let script = ReplicaScript(writes: 8, payload: 3000)
         for (sync, second) in (4...32).flatMap({ sync in (1...12).map { (sync, $0) } }) {
@@ -99,7 +99,7 @@ import Testing
         }
     }
 
-    /// Writes continue by themselves once there is space again. Only a replica that can't open for lack of space reports that and ends.
+    /// Writes resume by themselves once there is space again. Only a replica that can't open for lack of space reports an error and ends.
     @Test(arguments: [(false, 100), (true, 40)]) func aWriteWithoutRoomIsTriedAgainAndLosesNothing(isLayered: Bool, writesMin: Int) throws {
         let (failures, operations) = try spoil(.full, [.write], kind: .full, isLayered: isLayered)
         #expect(operations > writesMin && failures < operations * 2 / 3, "\(failures) of \(operations)")

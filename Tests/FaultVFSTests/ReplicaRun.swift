@@ -13,7 +13,7 @@ struct ReplicaRun {
 
     let machine: Machine
     let script: ReplicaScript
-    /// The numbers of the last write that was acknowledged, and of the last that was handed over.
+    /// The numbers of the last write that was acknowledged, and of the last that was submitted.
     private(set) var acknowledged = 0
     private(set) var issued = 0
     /// The slot through which the table is known to be durable, and the highest slot up to which a compaction was requested.
@@ -94,7 +94,7 @@ struct ReplicaRun {
                 }
                 if let failure = reports.seen.failures.first {
                     try checkSilence(replica, reports, failure)
-                    // Like the real process, end at once, without closing the files.
+                    // Like the real process, end immediately, without closing the files.
                     machine.disk.kill()
                     return failure
                 }
@@ -114,7 +114,7 @@ struct ReplicaRun {
         }
     }
 
-    /// Runs the retries of an operation that waits for space. The core would hand over nothing more meanwhile.
+    /// Runs the retries of an operation that waits for space. The core would submit nothing more meanwhile.
     private mutating func waitForRoom(_ isDone: () -> Bool) {
         for _ in 0..<3 where !isDone() { runDelayed() }
         isStalled = !isDone()

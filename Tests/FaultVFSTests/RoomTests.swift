@@ -123,7 +123,7 @@ import Testing
         #expect(try open().ledgerState.entries.count == 8)
     }
 
-    /// A compaction helps at once, because later writes reuse the freed pages.
+    /// A compaction helps immediately, because later writes reuse the freed pages.
     @Test func compactionGoesOnWithoutRoom() throws {
         let replica = try open()
         setFree(1_000_000)
@@ -184,11 +184,11 @@ import Testing
         replica.close()
     }
 
-    /// After a checkpoint has failed for lack of space, only that lack triggers another one.
+    /// After a checkpoint has failed for lack of space, only the continued lack of space triggers another one.
     @Test func withoutRoomTheTableIsMadeDurableAsSoonAsThatIsPossible() throws {
         let replica = try open { $0.diskReserveBytes = 200_000 }
         apply(through: 5, bytes: 10_000, replica)
-        // Too little for a reserve, whose space would serve the checkpoint.
+        // Too little to create a reserve, which the checkpoint could otherwise use.
         setFree(410_000)
         executor.runDelayed()
         setFree(0)
@@ -242,7 +242,7 @@ import Testing
         // The former process's timer must not report for the new one.
         executor.runDelayed()
         let formerCount = reports.seen.room.count
-        // The commit has left less than the reserve had.
+        // The commit has left less free space than the reserve held.
         setFree(Self.reserveBytes - 10_000)
         var files = SimulatedFiles(process: machine.vfs.process)
         files.hidesCapacity = true

@@ -21,7 +21,7 @@ import Testing
     /// Proves that the test above can find losses.
     @Test(arguments: ["NORMAL", "OFF"]) func whatIsNotSyncedIsLost(synchronous: String) throws {
         #expect(try violations(synchronous, seeds: 1...40, isLayered: false).count > 20)
-        // A commit that is one write is more often kept whole.
+        // A commit that is a single write survives intact more often.
         #expect(try violations(synchronous, seeds: 1...40, isLayered: true).count > 10)
     }
 
@@ -29,7 +29,7 @@ import Testing
         func run() throws -> [[UInt8]?] {
             var database = try CrashingDatabase(seed: 7, synchronous: "FULL")
             _ = try database.violation(crashes: 3)
-            // The log is left out: other tests use the same random numbers of SQLite, from which the log's salts come.
+            // The write-ahead log is not compared: its salts come from SQLite's random numbers, which other tests also draw from.
             return [database.machine.disk.contents(of: "/node/data.sqlite")]
         }
         let first = try run()
@@ -45,7 +45,7 @@ import Testing
                     for round in 1...2_000 {
                         FaultVFS.seedSQLite(task)
                         guard round.isMultiple(of: 100) else { continue }
-                        // The file exists but is no database.
+                        // The file exists but is not a database.
                         let error = #expect(throws: StorageError.self) {
                             let connection = try Connection(path: "/proc/self/exe", access: .readOnly, busyTimeout: 0)
                             _ = try connection.text("SELECT * FROM sqlite_schema")

@@ -13,7 +13,7 @@ struct SnapshotRoomTests {
     private static let reserve: Int = 400_000
     private let machine: Machine
     private let executor = InlineExecutor()
-    /// While it is held, a copy waits for its last batch.
+    /// While this executor is held, a snapshot copy waits for its last batch.
     private let tableExecutor = InlineExecutor()
     private let reports = Recorder()
     private let registry = SnapshotRegistry()

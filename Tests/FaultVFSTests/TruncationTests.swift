@@ -27,7 +27,7 @@ import Testing
             random: { 0xABC })
     }
 
-    /// Returns the calls that have changed the disk since the ledger's commit. The power fails at the one with the number `failing`.
+    /// Returns the calls that changed the disk after the ledger's commit. The power fails at call number `failing`.
     private func write(on machine: Machine, failing: Int) throws -> [Operation] {
         let pairs = Self.rounds.flatMap { value in Self.keys.map { ($0, value) } }.dropFirst()
         let entries = [opening] + zip(2..., pairs).map { set($0, $1.0, $1.1) }
@@ -64,7 +64,7 @@ import Testing
         }
     }
 
-    /// The first commit after a checkpoint truncates the log to its limit, and SQLite ignores the errors of that.
+    /// The first commit after a checkpoint truncates the log to its limit, and SQLite ignores errors of that truncation.
     @Test func noCheckpointFollowsAFailedSyncBetweenThePieces() throws {
         let machine = try Machine(seed: 0)
         machine.vfs.pacing = FileLayer.Pacing()

@@ -11,7 +11,7 @@ import Foundation
 import Synchronization
 import Testing
 
-/// Reads of a table whose pages the kernel lacks.
+/// Reads of a table whose pages are not in the kernel's page cache.
 @Suite final class WouldWaitTests {
     private let machine: Machine
     private let recorder = Recorder()
@@ -102,7 +102,7 @@ import Testing
         }
         table.apply((1...10).map { entry(2002 + $0, .request("HSET large field\(190 * $0) new")) })
         #expect(recorder.seen.outcomes.isEmpty && offsets.count >= 5)
-        // A read may pass only writes whose time is not later than its own.
+        // A read may overtake only writes whose time is not later than its own.
         let later = InlineReadRequirements(readTime: ReadTime(groupClockMilliseconds: 30_000))
         #expect(table.answerInline(.request("GET key3"), at: later) == cached)
         machine.vfs.refusal = { _ in nil }
@@ -168,7 +168,7 @@ import Testing
 
     @Test(arguments: [true, false]) func waitingReadsAskForTheirPagesTogether(isOneRead: Bool) {
         var offsets: Set<Int64> = []
-        // The upper pages of the trees are at hand then.
+        // Load the upper pages of the B-trees first.
         _ = inline("MGET key1000 key1999")
         machine.vfs.refusal = {
             offsets.insert($0)

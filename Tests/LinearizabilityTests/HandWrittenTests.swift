@@ -127,7 +127,7 @@ struct HandWrittenTests {
         #expect(text.contains("✗ [4…9] process 2: get → x"))
     }
 
-    /// In every order, 20 appends would be too many to try.
+    /// Twenty appends have too many orders to try them all.
     @Test func whatIsReadLaterSettlesWhichAppendsHaveHappened() {
         let unknown = (0..<20).map { call($0, 0, .append("(\($0))")) }
         let reads = [call(20, 10, 11, .get, .value("(3)")), call(21, 12, 13, .get, .value("(3)(7)"))]

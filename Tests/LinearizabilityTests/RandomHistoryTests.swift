@@ -41,7 +41,7 @@ struct RandomHistoryTests {
         #expect(counts.values.allSatisfy { $0 > 50 }, "\(counts)")
     }
 
-    /// Calls with answers that a register may or may not have given.
+    /// Random calls with random answers, which may or may not be linearizable.
     private func arbitraryHistory(_ generator: inout SplitMix64) -> [Call] {
         let values = ["1", "2", "3"]
         return (0..<Int.random(in: 2...7, using: &generator)).map { process in

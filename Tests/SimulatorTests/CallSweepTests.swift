@@ -22,7 +22,7 @@ struct CallSweepTests {
     private static let callsMax = 500
 
     private func outcomes(_ kind: PlannedFault.Kind, _ scenario: Scenario, step: Int) -> [Trial] {
-        // Under the first seeds the node makes too few writes.
+        // With the first seeds, the node makes too few writes.
         let sweep = CallSweep(kind: kind, scenario: scenario, node: 3, seed: kind == .full ? 3 : 1)
         let calls = Array(sweep.calls().prefix(Self.callsMax))
         #expect(calls.count == Self.callsMax)
@@ -44,10 +44,10 @@ struct CallSweepTests {
         }
     }
 
-    /// Covers every disk call from the first received piece to the last step of the installation, including calls for other files.
+    /// Covers every disk call from the first received chunk to the last step of the installation, including calls for other files.
     @Test(arguments: [PlannedFault.Kind.powerLoss, .error])
     func aSnapshotThatIsReceivedAndInstalledBearsAFaultAtEachCall(kind: PlannedFault.Kind) {
-        // Under some seeds the node finds all that it lacks in its peers' logs.
+        // With some seeds, the node catches up from its peers' logs, and needs no snapshot.
         var sweep = CallSweep(kind: kind, scenario: .laggard, node: 3, seed: 1)
         var calls = sweep.calls().span(of: "snapshots/")
         for seed in 2...UInt64(20) where !calls.contains(where: { $0.path.contains("adopting") }) {

@@ -2,7 +2,7 @@ import DecreeSimulator
 import Testing
 
 /// The leader's machine is paused, and its clocks do not count the pause. The leader believes that it still holds its lease, while another
-/// one leads.
+/// replica leads.
 @Suite struct PauseTests {
     private func violations(_ scenario: Scenario) -> [String] {
         (1...2 as ClosedRange<UInt64>).flatMap { (seed) -> [String] in

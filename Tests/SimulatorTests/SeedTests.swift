@@ -4,7 +4,8 @@ import Testing
 
 @Suite("Whole clusters over simulated disks")
 struct SeedTests {
-    /// A seed gives another run once anything draws one more random number. So none of them stands for a certain defect.
+    /// A seed gives a different run as soon as any code draws one more random number. So no seed here is a regression test for a specific
+    /// bug.
     @Test(arguments: Profile.allCases) func everyPromiseIsKept(profile: Profile) {
         expectKept(SimulationOptions(seed: 2, profile: profile))
     }
@@ -31,7 +32,7 @@ struct SeedTests {
         for (seed, profile) in zip(TestSeeds.first..., Profile.allCases) { expectKept(SimulationOptions(seed: seed, profile: profile)) }
     }
 
-    /// Keeping a transcript must not change the run. Otherwise a failure would print another run than the one that failed.
+    /// Keeping a transcript must not change the run. Otherwise a failure would print a different run from the one that failed.
     @Test(arguments: [Profile.wan, .disk])
     func oneSeedIsOneRun(profile: Profile) {
         var options = SimulationOptions(seed: 2, profile: profile)
@@ -81,7 +82,7 @@ struct SeedTests {
     }
 }
 
-/// Each of these seeds has once shown a fault. It meets that situation only while the simulator draws the same numbers.
+/// Each of these seeds once exposed a bug. It reproduces that situation only as long as the simulator draws the same numbers.
 @Suite("Seeds that have found faults")
 struct FoundSeedTests {
     /// In this run a member of a new shard is lost before the level is raised.

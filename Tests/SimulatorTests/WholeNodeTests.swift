@@ -30,7 +30,7 @@ struct WholeNodeTests {
         #expect(result.statistics.faults["cluster restored"] == 1)
     }
 
-    /// The seed removes a shard's source, and the shard through which its first keys have left it.
+    /// The seed removes a shard's source, and the shard through which its first keys left it.
     @Test func backupsGoOnAfterRemovals() {
         let options = wholeNodes(seed: 31_845, profile: .lan)
         let result = expectKept(options)

@@ -2,7 +2,7 @@ import DecreeCommands
 package import DecreeShardState
 
 extension Mutation {
-    /// One of each kind that may share an entry, and some that fail.
+    /// One write of each kind that may share an entry, and some writes that fail.
     package static let shortWrites = [
         "SET s text", "SET s other NX", "SET s next IFEQ text", "INCR s", "SET t \(String(repeating: "v", count: 300)) PX 5000",
         "INCRBY n -7", "HSET h f 1 g 2", "HINCRBY h f 2", "HDEL h g", "RPUSH l a b", "LPUSH s a", "PEXPIRE l 900", "SADD e a b", "SREM e a",

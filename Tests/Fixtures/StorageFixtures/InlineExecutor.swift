@@ -3,12 +3,12 @@ package import DecreeSQLite
 import DecreeStorage
 package import Synchronization
 
-/// An executor that runs work at once. During `hold` it collects work, and runs it in order afterwards. Delayed work runs on request.
+/// An executor that runs work immediately. During `hold` it collects work, and runs it in order afterwards. Delayed work runs on request.
 package final class InlineExecutor: StorageExecutor {
     private let delayed = Mutex<[@Sendable () -> Void]>([])
-    /// The collected work; nil if work runs at once.
+    /// The collected work; nil if work runs immediately.
     private let held = Mutex<[@Sendable () -> Void]?>(nil)
-    /// Without it, all reads take the path of the table's thread.
+    /// Whether reads may run inline. Otherwise all reads go through the table's thread.
     package let allowsReads = Atomic(false)
     package let workTime = Mutex(TimeSpan.zero)
     package let lastDelay = Mutex(TimeSpan.zero)
@@ -37,7 +37,7 @@ package final class InlineExecutor: StorageExecutor {
         delayed.withLock { $0.append(work) }
     }
 
-    /// How far a step of maintenance gets must not depend on the machine's speed.
+    /// Returns `workTime`, since the progress of a maintenance step must not depend on the machine's speed.
     package func measureDuration(_ work: () -> Void) -> TimeSpan {
         work()
         return workTime.withLock { $0 }

@@ -1,4 +1,4 @@
-/// Keys that SQL may take for other ones: with zero bytes, without valid UTF-8, and with the marks of databases.
+/// Keys that SQL could confuse with others: they contain zero bytes, invalid UTF-8, or database markers.
 package let oddKeys: [[UInt8]] = {
     func mark(_ number: UInt8) -> [UInt8] { [0x00, 0xFF, 0x64, 0x62, 0xFF, number] }
     let marked = [[1], [0], [1, 0], [1, 0, 0], [0, 0], [32, 0], [1, 2]].map { bytes("a") + $0.flatMap(mark) }
@@ -6,8 +6,8 @@ package let oddKeys: [[UInt8]] = {
     return ["a", "a\0b", "12", "q\"'\\"].map(bytes) + marked + others
 }()
 
-/// In another database than 0, it is too long for the usual form of an entry.
+/// The longest key. In any database but 0, it is too long for an entry's usual encoding.
 package let longestKey = [UInt8](repeating: UInt8(ascii: "k"), count: 65_535)
 
-/// As SQLite's `hex` writes them.
+/// The bytes in hexadecimal, as SQLite's `hex` writes them.
 package func hex(_ bytes: [UInt8]) -> String { bytes.map { String(256 + Int($0), radix: 16, uppercase: true).dropFirst() }.joined() }

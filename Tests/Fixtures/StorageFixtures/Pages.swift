@@ -1,11 +1,11 @@
 import DecreeHashing
 package import Foundation
 
-/// The SQL that takes a table back to the schema of release 0.5.0.
+/// The SQL that reverts a table to the schema of release 0.5.0.
 package let tableOfRelease5 =
     "ALTER TABLE state DROP COLUMN machine_hash; DELETE FROM migrations WHERE number > 20; PRAGMA user_version = 20"
 
-/// Changes a file as a disk would. Another process writes it, because closing it here would release SQLite's locks.
+/// Changes a file in place, as a faulty disk would. Another process writes it, because closing it here would release SQLite's locks.
 package func editFile(_ path: String, _ change: (inout Data) throws -> Void) throws {
     var bytes = try fileContents(path)
     try change(&bytes)
@@ -30,8 +30,8 @@ package func flipInIndex(_ text: String, of path: String) throws {
     }
 }
 
-/// Gives a closed table the sums of its present pages, as if bad memory had changed those before they were written.
-/// Release 0.6.0 has written a base of kind 2 for a table that it had yet to check.
+/// Writes checksums that match a closed table's current pages, as if bad memory had changed those before they were written. Release 0.6.0
+/// wrote a base record of kind 2 for a table that it had not checked yet.
 package func blessPages(of path: String, baseKind: UInt32 = 1) throws {
     let bytes = try fileContents(path)
     let checksums = (0..<bytes.count / 4096).map { index in

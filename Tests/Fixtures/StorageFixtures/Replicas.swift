@@ -22,7 +22,7 @@ package struct Replicas {
     package let directory = TemporaryDirectory()
     package var owner: ReplicaOwner
     package var limits: StorageLimits
-    /// Takes the place of Decree's own VFS.
+    /// The name of a VFS to use instead of Decree's own.
     package var vfs: String?
     package var writeBudget = WriteMemoryBudget(memoryLimit: nil)
     package var checkSupervisor: StorageEnvironment.IntegrityCheckHandler?
@@ -38,7 +38,7 @@ package struct Replicas {
     package var linkPath: String { path + "/table.sqlite" }
     package func tablePath(_ generation: Int = 1) -> String { path + String(format: "/table-%06d.sqlite", generation) }
 
-    /// What `decree verify` says of the stopped replica: of its ledger, and of all else.
+    /// What `decree verify` finds in the stopped replica's ledger. `tableFindings` has all other findings.
     package var ledgerFindings: [VerificationFinding] {
         StoppedReplicaVerification.findings(in: path).filter { $0.path.hasPrefix(ledgerPath) }
     }
@@ -63,7 +63,7 @@ package struct Replicas {
             readerExecutor: reader, handlers: recorder.handlers, environment: environment, random: { incarnation })
     }
 
-    /// Converts a closed ledger to the schema version in which rows had no places.
+    /// Converts a closed ledger to schema version 2, in which log rows had no `place` column.
     package func beforePlaces() throws {
         try dropGuards(of: ledgerPath)
         let columns = "ballot_round INTEGER NOT NULL, ballot_node INTEGER NOT NULL, stamp INTEGER NOT NULL, kind INTEGER NOT NULL"
@@ -117,7 +117,7 @@ package let withoutTriggers = [".output /dev/null", ".dbconfig enable_trigger of
 
 package func shell(_ path: String, _ sql: String) throws -> String { try run("/usr/bin/env", ["sqlite3", path] + withoutTriggers + [sql]) }
 
-/// Takes from a closed file the triggers and the views that came with them.
+/// Drops a closed file's triggers, and the views that were added with them.
 package func dropGuards(of path: String) throws {
     let added =
         "SELECT format('DROP %s %s;', type, name) FROM sqlite_schema WHERE type = 'trigger' OR name IN ('key_prefixes', 'log_reach', 'keyless_operations')"
