@@ -12,7 +12,7 @@ extension ClusterTests {
                 try client.send(lines)
                 return try lines.map { _ in try client.reply() }.last
             }
-            // A new shard gets its feature level in a moment.
+            // Wait until the new shards have their feature level.
             cluster.expect(Deadline(30).wait { (try? client.ask(["MSET", "a", "0", "b", "0"]))?.text == "OK" }, "MSET is refused")
 
             let script = ["EVAL", "redis.call('SET', 'a', 'script') return redis.call('SET', 'b', 'script')", "2", "a", "b"]
@@ -39,7 +39,7 @@ extension ClusterTests {
             _ = try client.ask(["MSET", "b-weight-8", "-2", "b-weight-4", "-1", "b-name-8", "eight", "b-name-4", "four"])
             let shared = try client.ask(["SINTER", "a-set", "b-set"]).items.compactMap(\.text)
             cluster.expect(Set(shared) == Set((0..<100).map { "\(6 * $0)" }), "SINTER gives \(shared)")
-            // A trial that wrote would leave the real run another source.
+            // The destination is also the source, so a trial run that wrote would change the input of the real run.
             _ = try client.ask(["SORT", "a-set", "BY", "b-weight-*", "LIMIT", "0", "2", "GET", "b-name-*", "STORE", "a-set"])
             let sorted = try client.ask(["LRANGE", "a-set", "0", "-1"]).items.compactMap(\.text)
             cluster.expect(sorted == ["eight", "four"], "SORT stores \(sorted)")
@@ -79,7 +79,7 @@ extension ClusterTests {
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
             let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
-            // No entry has room for a copy.
+            // Make the hash too large to be copied into a log entry.
             for field in 0..<70 { cluster.insist("HSET", "b-hash", "\(field)", String(repeating: "v", count: 1_000_000)) }
             let script = "redis.call('HSET', KEYS[2], 'new', 1) redis.call('SELECT', 1) return redis.call('FLUSHDB')"
             let reply = try client.ask(["EVAL", script, "2", "a", "b-hash"])
@@ -103,7 +103,7 @@ extension ClusterTests {
             let events = (0..<5).map { _ in try? listener.reply().items.last?.text }
             cluster.expect(events == ["rpush", "lpop", "rpop", "lpop", "del"], "the events are \(events)")
 
-            // Beside another command, the pops of a key have one event.
+            // In a transaction with another command, all pops of a key produce one event.
             let pop = "LMPOP 2 a-jobs b-jobs LEFT"
             let lines = "RPUSH b-jobs 1 2 3,MULTI,\(pop),\(pop),SET a 3,EXEC,DEL b-jobs".split(separator: ",")
             for line in lines { _ = try client.ask(line.split(separator: " ").map(String.init)) }
@@ -131,7 +131,7 @@ extension ClusterTests {
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
             let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
-            // This connection's coordinator has heard from both shards.
+            // Make sure that this connection's coordinator has reached both shards.
             cluster.expect(Deadline(30).wait { (try? client.ask(["MGET", "a", "b"]))?.items.count == 2 }, "MGET is refused")
             cluster.kill([cluster.nodes[1]])
             let flush = try client.ask(["FLUSHALL"])

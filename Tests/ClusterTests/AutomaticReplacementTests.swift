@@ -17,7 +17,7 @@ extension ClusterTests {
             cluster.kill([lost])
             try FileManager.default.removeItem(atPath: cluster.data(of: lost))
             try cluster.writeConfiguration(shards: first.replacing("[dc1]", with: "[dc1, dc4]"), to: file)
-            // The node learns its users, and can't adopt the map while a directory has the name of the copy's temporary file.
+            // A directory at the path of the map copy's temporary file keeps the node from adopting the map. It still learns its users.
             let blocker = cluster.data(of: lost) + "/cluster.map/copy.json.part"
             try FileManager.default.createDirectory(atPath: blocker + "/full", withIntermediateDirectories: true)
             try cluster.start(lost, with: cluster.command(lost, configuration: file))
@@ -33,7 +33,7 @@ extension ClusterTests {
         }
     }
 
-    /// The file is from before the setting. It makes dc3 a witness of `low`, places `high` elsewhere, and lacks `top`.
+    /// The old file predates `replace: automatic`. It makes dc3 a witness of `low`, places `high` elsewhere, and lacks `top`.
     @Test(.timeLimit(.minutes(5))) func aNodeThatComesBackEmptyWithAnOldFileGetsItsVotesByItself() async throws {
         let first = "  low: { keys: ..m }\n  high: { keys: m.., nodes: [dc1, dc2] }"
         try await withCluster(try Cluster(shards: first)) { cluster in
@@ -80,7 +80,7 @@ extension ClusterTests {
         }
     }
 
-    /// Empty replicas in the places of all lost ones must not begin the shard again.
+    /// The empty replicas that replace the lost ones must not bootstrap the shard again.
     @Test(.timeLimit(.minutes(5))) func aShardThatHasLostAllLedgersWaitsAndCanBeSalvaged() async throws {
         try await withCluster(try Cluster(settings: "replace: automatic")) { cluster in
             try cluster.startAll()

@@ -55,7 +55,7 @@ extension ClusterTests {
             write()
             let generation = try #require(cluster.generations.first)
             let listed = try files.contentsOfDirectory(atPath: generation).filter { $0.contains(/\.(log|jsonl?|sqlite)$/) }
-            // A write may have been under way during the listing.
+            // A write may have been in flight during the listing.
             write()
             try cluster.script("mkdir bucket; cd '\(generation)'; cp \(listed.joined(separator: " ")) '\(bucket)'", says: "")
             cluster.insist("ACL", "SETUSER", "reader", "on", ">secret")
@@ -64,7 +64,7 @@ extension ClusterTests {
             let changed = listed.filter { !files.contentsEqual(atPath: "\(generation)/\($0)", andPath: "\(bucket)/\($0)") }
             cluster.expect(changed.isEmpty, "a copy has to send these again: \(changed)")
             var reached = ""
-            // The last rounds come first, and the oldest entries last.
+            // Copy in the worst order: the newest rounds first, and the oldest entries last.
             for name in try files.contentsOfDirectory(atPath: generation).sorted(by: >) where !files.fileExists(atPath: "\(bucket)/\(name)")
             {
                 if name.hasPrefix("users.") {

@@ -76,7 +76,7 @@ extension ClusterTests {
         }
     }
 
-    /// Together they ask for more chunks at once than a replica takes.
+    /// Together the backups request more chunks concurrently than a replica accepts.
     @Test(.timeLimit(.minutes(3))) func backupsOfOneShardAtTheSameTimeAllGetEachChunk() async throws {
         try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
             try cluster.startServing()

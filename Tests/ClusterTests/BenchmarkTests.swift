@@ -128,8 +128,8 @@ extension ClusterTests {
         #expect(report.notes.contains { $0.hasSuffix("can't run get-pipelined, hgetall.") })
     }
 
-    /// It takes five minutes, and needs root. The tests in `BenchTests` can't see whether the parts still name their figures as the docs expect.
-    /// With a tenth of a core, an unoptimized node answers no pipeline of the part `machines` in time.
+    /// Takes five minutes, and needs root. `BenchTests` can't check that the parts still name their figures as the docs expect. With a
+    /// tenth of a core, an unoptimized node times out on every pipeline of the part `machines`.
     @Test(
         .timeLimit(.minutes(10)), .enabled(if: Soak.isRunning, "long, see make soak"),
         .enabled(if: DecreeExecutable.isOptimized, "needs the optimized program: see make test-long"))
@@ -223,7 +223,7 @@ extension ClusterTests {
         #expect(files().isEmpty)
     }
 
-    /// Each is interrupted once its output has the marked line, which comes before most of its work.
+    /// Each benchmark is interrupted once it prints `line`, which comes before most of its work.
     @Test(
         .timeLimit(.minutes(2)),
         arguments: [
@@ -245,7 +245,7 @@ extension ClusterTests {
         }
     }
 
-    /// Returns the JSON that the benchmark has left.
+    /// Runs a benchmark, interrupts it once it prints `line`, and returns its JSON report.
     private func interrupt(_ options: [String], after line: String) throws -> String {
         let directory = NSTemporaryDirectory() + "decree-interrupted-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)

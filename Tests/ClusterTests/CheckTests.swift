@@ -32,7 +32,7 @@ extension ClusterTests {
         }
     }
 
-    /// The contents of each file below a directory, by its path. Of a `-shm` only the name counts: every reader has its locks there.
+    /// The contents of each file under a directory, by path. A `-shm` file's contents are left out, since every reader locks there.
     private func files(in directory: String) throws -> [String: Data] {
         let names = FileManager.default.enumerator(atPath: directory)?.compactMap { $0 as? String } ?? []
         return Dictionary(

@@ -11,7 +11,7 @@ extension Cluster {
         try Program.run(["env", "TMPDIR=\(directory)/none", DecreeExecutable.path, "sql", data(of: nodes[0]), query]).output
     }
 
-    /// Leaves the node stopped, and its tables without the writes of `body`, as a crash does.
+    /// Runs `body`, stops the node, and rolls its tables back to before the writes of `body`, as a crash can.
     fileprivate func keepFromTables(of shards: [String], _ body: () -> Void) throws {
         let tables = shards.map { URL(fileURLWithPath: "\(data(of: nodes[0]))/\($0)/table-000001.sqlite") }
         expect(terminate(nodes[0]) == .exited(0), "it does not stop")
@@ -22,7 +22,7 @@ extension Cluster {
         for (table, bytes) in zip(tables, contents) { try bytes.write(to: table) }
     }
 
-    /// Returns the leader if its log has got the write. The other nodes are paused then.
+    /// Sends a write to the leader while the other nodes are paused. Returns the leader if the write reached its log.
     fileprivate func writeWithoutMajority(_ value: String) throws -> Node? {
         nodes.forEach(resume)
         insist("SET", "k", "chosen")
@@ -36,7 +36,7 @@ extension Cluster {
         return Deadline(10).wait { (try? Program.run(search))?.output.contains(value) == true } ? leader : nil
     }
 
-    /// Leaves the ledger as a crash before that entry would have.
+    /// Truncates the log at the first entry with this operation, as if the node had crashed before it.
     fileprivate func cutLog(of shard: String, at operation: String) throws {
         let ledger = "\(data(of: nodes[0]))/\(shard)/ledger.sqlite"
         func run(_ query: String) throws -> String {
@@ -52,7 +52,7 @@ extension Cluster {
             """
         ).split { "|\n".contains($0) }.map { UInt64(bitPattern: Int64($0) ?? 0) }
         _ = try run("UPDATE acceptor SET checksum = \(Int64(bitPattern: columns.dropFirst().reduce(columns.first ?? 0, Checksum.combine)))")
-        // The mark and the link would reveal the later entries, and a crash leaves a -wal.
+        // The end mark and the link would reveal the deleted entries. A crash also leaves a -wal.
         for suffix in ["-end", "-wal.link"] { try? FileManager.default.removeItem(atPath: ledger + suffix) }
         try Data().write(to: URL(fileURLWithPath: ledger + "-wal"))
     }
@@ -69,7 +69,7 @@ extension ClusterTests {
             cluster.expect(untouched == "old\n", "a key without new writes needs a copy: \(untouched)")
             let behind = try cluster.sqlWithoutRoom("SELECT value FROM strings WHERE key = 'a'")
             cluster.expect(behind.contains("a is 1 write behind") && behind.contains("TMPDIR") && behind.contains("old\n"), behind)
-            // The client has its answer before any shard has the commit, and no shard forgets that before all have it.
+            // The client is answered before any shard has the commit, and no shard forgets the transaction until all have committed.
             try cluster.cutLog(of: "b", at: "forget")
             for shard in ["a", "b"] {
                 try cluster.cutLog(of: shard, at: "commit")

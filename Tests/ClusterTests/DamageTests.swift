@@ -10,7 +10,7 @@ import Testing
 extension ClusterTests {
     @Suite("loses nothing to damage", .serialized)
     struct Damaged {
-        /// So short a log is compacted soon, and a new replica needs a snapshot.
+        /// A log this short is compacted soon, so that a new replica needs a snapshot.
         private static let shortLog: String = "limits: { log-slots: 1024, log-bytes: 16MiB, disk-reserve: 8MiB }"
 
         @Test(.timeLimit(.minutes(5)), arguments: Damage.selected) func aDamagedNodeLosesNothingAndVotesAgain(damage: Damage) async throws {
@@ -39,7 +39,7 @@ extension ClusterTests {
             }
         }
 
-        /// What `make test-long` tries of all files' damages: one for each way in which a node or a tool can react.
+        /// The damages that are tried by default: one for each way in which a node or a tool can react.
         private static let usualDamages = [
             "1 stopped a/ledger.sqlite: missing", "1 killed a/ledger.sqlite: a bit of log_segments.position", "1 killed a: missing",
             "1 killed a/ledger.sqlite-wal: missing", "1 stopped a/table-000001.sqlite: older", "1 killed cluster.map/copy.json: bit",
@@ -50,7 +50,7 @@ extension ClusterTests {
             "1 killed a/table-000001.sqlite: a bit of state.node_id",
         ]
 
-        /// `DECREE_DAMAGES` asks for all damages, and `DECREE_DAMAGED` for those whose names match a pattern.
+        /// `DECREE_DAMAGES` selects all damages, and `DECREE_DAMAGED` those whose names match a pattern.
         @Test(
             .timeLimit(.minutes(120)), arguments: [(1, ["killed", "stopped"]), (3, ["killed", "stopped"]), (1, ["plain", "followed"])])
         func damageToAnyFileIsMendedOrNamed(nodeCount: Int, folders: [String]) async throws {
@@ -138,7 +138,7 @@ extension ClusterTests {
                         for node in full { try Self.fill(cluster.data(of: node), leaving: 0) }
                         func expectWhileFull(_ what: String, _ condition: () -> Bool) throws {
                             let holds = try Deadline(30).wait {
-                                // The ballast also takes most of what the reserve and compaction give back. An election needs some room.
+                                // Refill the disk, since the reserve and compaction free up space. Leave a little for an election.
                                 for node in full { try Self.fill(cluster.data(of: node), leaving: 1 << 20) }
                                 return condition()
                             }

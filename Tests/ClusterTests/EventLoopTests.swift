@@ -4,7 +4,7 @@ import DecreeRESPWriter
 import Testing
 
 extension ClusterTests {
-    /// The node has two loops. Each gets one of the shards, and one of two clients that connect after each other.
+    /// The node has two event loops. Each gets one of the shards, and one of two clients that connect in succession.
     @Test(.timeLimit(.minutes(1))) func clientsAndShardsOnDifferentLoopsWorkTogether() async throws {
         let shards = "  shard1: { keys: \"a*\" }\n  shard2: { keys: \"b*\" }"
         try await withCluster(try Cluster(nodeCount: 1, shards: shards)) { cluster in
@@ -19,7 +19,7 @@ extension ClusterTests {
             cluster.expect(try first.ask(["INFO"]).text?.contains("event_loops:2") ?? false, "the node has no two loops")
 
             for key in ["a:list", "b:list"] {
-                // The reply to PING shows that the node has read the command behind it.
+                // The reply to PING shows that the node has also read the command after it.
                 try second.send([["PING"], ["BLPOP", key, "0"]])
                 _ = try second.reply()
                 try first.send([["PING"], ["BLPOP", key, "0"]])

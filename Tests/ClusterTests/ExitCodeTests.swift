@@ -2,7 +2,7 @@ import DecreeProcesses
 import Foundation
 import Testing
 
-/// A tool that exits with 0 has done all of its job.
+/// A tool exits with 0 only if it completed its job.
 extension ClusterTests {
     @Test(.timeLimit(.minutes(3))) func toolsThatLeaveTheirJobUndoneFail() async throws {
         try await withCluster(try Cluster(nodeCount: 2, shards: "  all: { keys: '*', leader: dc1 }")) { cluster in
@@ -51,7 +51,7 @@ extension ClusterTests {
 }
 
 extension Cluster {
-    /// A slow reader gets everything, and one that has left does not end the job.
+    /// Expects that a slow reader gets all of a tool's output, and that a closed pipe does not abort the job.
     fileprivate func expectOutputToSuitItsReader() throws {
         for _ in 0..<100 { insist("INCR", "count") }
         let endpoint = ["--endpoint", "\(nodes[0].client)"]

@@ -6,14 +6,14 @@ import Testing
 private let valkey = Program.path(of: "valkey-server")
 
 extension ClusterTests {
-    /// The recovery benchmark gets servers with known faults, as a user would give them.
+    /// Runs the recovery benchmark on servers with known faults, passed with `--server` as a user would.
     @Suite(.timeLimit(.minutes(4)))
     final class FaultyServers {
         private let folder = NSTemporaryDirectory() + "decree-faulty-\(UUID().uuidString)"
         private let durableValkey = "valkey-server --bind 127.0.0.1 --port {port} --appendonly yes --appendfsync always --save ''"
 
         private static let ignoredSyncs = "int fsync(int f) { return 0; } int fdatasync(int f) { return 0; }"
-        /// A sync runs on another thread, and only the next write or sync waits for its end.
+        /// Runs each sync on another thread and returns early. Only the next write or sync waits for it to finish.
         private static let earlyAnswers = """
             #include <pthread.h>
             #include <sys/syscall.h>
@@ -42,7 +42,7 @@ extension ClusterTests {
             #expect(try Self.output(of: words, exitCode: 69).contains("out of bounds: power, Your server: lost writes"))
         }
 
-        /// The script also stays the server's parent, so the kill has to reach its child.
+        /// The wrapper script stays the server's parent, so this also checks that the kill reaches child processes.
         @Test(.enabled(if: valkey != nil, "no Valkey")) func aControlThatLosesNothingFailsTheBenchmark() throws {
             let script = "#!/bin/sh\n'\(try #require(valkey))' \"$@\" --appendfsync always\nexit\n"
             try script.write(toFile: folder + "/valkey-server", atomically: true, encoding: .utf8)
@@ -52,7 +52,7 @@ extension ClusterTests {
             #expect(output.hasSuffix("out of bounds: power, Valkey, everysec: lost writes 0\n"))
         }
 
-        /// Below another supervisor, the kernel refuses the filter, as an old one does.
+        /// Under another supervisor the kernel refuses the seccomp filter, as an old kernel does.
         @Test(.enabled(if: valkey != nil, "no Valkey")) func aChangedBitIsFoundAlsoWhereThePowerCannotBeCut() throws {
             let words = benchmark("--sizes 100 --keys 100 --repair-seconds 2", server: durableValkey + " --dir {dir}")
             let output = try DiskSupervisor(delay: nil).launch { try Self.output(of: words, exitCode: 69) }

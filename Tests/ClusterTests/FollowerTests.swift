@@ -68,7 +68,7 @@ extension ClusterTests {
             try cluster.startAll()
             _ = try cluster.startFollower().killAndWait()
             let (former, log) = (cluster.generations, cluster.followed + ".log")
-            // A restart ends the node's wait for the follower.
+            // After a restart, the node no longer keeps its log for the backup.
             cluster.kill(cluster.nodes)
             try cluster.startAll()
             cluster.insist("SET", "key", "value")
@@ -91,7 +91,7 @@ extension ClusterTests {
         }
     }
 
-    /// Each file in turn is from before a split, and all others from after it.
+    /// Replaces each file in turn with its version from before a split. All other files are from after it.
     @Test(.timeLimit(.minutes(4))) func aCopyOfARunningFollowerRestoresTheInstantThatItNames() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
             let (files, early, copy) = (FileManager.default, cluster.directory + "/early", cluster.directory + "/copy")
@@ -124,13 +124,13 @@ extension ClusterTests {
 extension Cluster {
     var followed: String { directory + "/followed" }
 
-    /// The paths of the finished ones.
+    /// The paths of the continuous backup's complete generations.
     var generations: [String] {
         let names = ((try? FileManager.default.contentsOfDirectory(atPath: followed)) ?? []).sorted()
         return names.map { "\(followed)/\($0)" }.filter { FileManager.default.fileExists(atPath: $0 + "/follow.json") }
     }
 
-    /// Returns once it has a generation.
+    /// Starts `decree backup --follow`, and returns once it has a generation.
     func startFollower(_ options: String...) throws -> ChildProcess {
         insist("DBSIZE")
         let words = [DecreeExecutable.path, "backup", "--follow", "--endpoint", "\(nodes[0].client)", "--out", followed]

@@ -132,7 +132,7 @@ extension ClusterTests {
             cluster.insist("GET", "k")
             try cluster.apply(shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\", from: a }", settings: settings)
             cluster.insist("SET", "n", "new")
-            // Without its first slots, the new shard can't go back to before the split.
+            // Compact the new shard's log. Without its first slots, it can't be rolled back to before the split.
             let ledger = cluster.data(of: node) + "/b/ledger.sqlite"
             let isCompacted = Deadline(120).wait {
                 for _ in 0..<200 { cluster.insist("INCR", "z") }
@@ -230,7 +230,7 @@ extension ClusterTests {
             let knowsUser = Deadline(10).wait { (try? RESPClient.ask(cluster.nodes[0].client, ["AUTH", "app", "secret"])) == .ok }
             cluster.expect(knowsUser, "the new nodes lack the users")
 
-            // A lost directory turns up.
+            // Restore from, and then start, the old directory of a node that was declared lost.
             cluster.kill([lost[1]])
             func restore(_ other: String, endsWith code: Int32) throws -> String {
                 let sources = ["--from", cluster.data(of: cluster.nodes[2]), "--from", other]
@@ -258,7 +258,7 @@ extension ClusterTests {
     }
 }
 
-/// In seconds since 1970.
+/// The time up to which a continuous backup is complete, in seconds since 1970.
 func followedUntil(_ directory: String) -> Double {
     struct Manifest: Decodable { let until: Double }
     func paths(_ folder: String) -> [String] {
@@ -270,7 +270,7 @@ func followedUntil(_ directory: String) -> Double {
 }
 
 extension Cluster {
-    /// An election, or a link that is still coming up, gives another result for a moment.
+    /// Retries `decree status --check` until it exits with `code`. An election or a link that is still connecting can delay that.
     fileprivate func awaitCheck(_ words: [String], endsWith code: Int32) {
         var output = ""
         let isReached = Deadline(30).wait {
@@ -281,7 +281,7 @@ extension Cluster {
         expect(isReached, "decree status --check does not end with \(code): \(output)")
     }
 
-    /// As `--before` takes it. The first node writes the line once its table has the flush, which may be after the reply.
+    /// The flush's log position, as `--before` takes it. The first node logs it on applying the flush, which may be after the reply.
     fileprivate func loggedFlush(of shard: String) -> String {
         func named() -> Substring? {
             logText(of: nodes[0]).matches(of: /--before ((\w+):\d+)/).first { $0.2 == shard }?.1
@@ -296,7 +296,7 @@ extension Cluster {
         return Dictionary(rows.map { $0.split(separator: "|") }.map { (String($0[0]), Int($0.last ?? "") ?? 0) }, uniquingKeysWith: +)
     }
 
-    /// With the cluster's present file. It starts the nodes.
+    /// Restores every node with the current cluster file, and starts the cluster.
     fileprivate func restoreAll(_ words: [String]) throws {
         for node in nodes {
             try? FileManager.default.removeItem(atPath: data(of: node))

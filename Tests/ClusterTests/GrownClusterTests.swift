@@ -19,7 +19,7 @@ extension ClusterTests {
             cluster.expect(whole.value == "late\n" && !whole.said.contains("MISSING"), "\(whole)")
             let file = try String(contentsOfFile: cluster.directory + "/whole/cluster.yaml", encoding: .utf8)
             cluster.expect(file.contains("dc3"), "the backup has the outdated file")
-            // One directory is one vote, however often it is named.
+            // A directory counts as one replica, however often it is listed.
             let part = try cluster.restore([first, first].map(cluster.data), as: "part", [], endsWith: 65)
             cluster.expect(part.said.contains("all: WRITES MAY BE MISSING"), "\(part)")
             let again = try cluster.restore([cluster.directory + "/part"], as: "again", [], endsWith: 65)
@@ -201,7 +201,7 @@ extension ClusterTests {
 extension Cluster {
     private static let oneShard = "  all: { keys: \"*\" }"
 
-    /// Names only the first node.
+    /// The path of the original cluster file, which lists only the first node.
     fileprivate var firstFile: String { directory + "/first.yaml" }
 
     fileprivate func writeFirstFile(_ node: String) throws {

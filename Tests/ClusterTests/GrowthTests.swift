@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// Six nodes, of which three have a replica of each shard. One shard moves to the other three, while clients count and a node is killed.
+    /// Three of six nodes have a replica of each shard. One shard moves to the other three while clients increment and a node is killed.
     @Test(.timeLimit(.minutes(5))) func replicasMoveToOtherNodesUnderLoad() async throws {
         let before = """
               shard1: { keys: "a*", nodes: [dc1, dc2, dc3] }
@@ -49,7 +49,7 @@ extension ClusterTests {
                 cluster.expect(isServed, "the node that has joined does not serve:\n\(cluster.lastLines(last))")
                 joined.signal(SIGTERM)
                 cluster.expect(joined.wait(seconds: 30) == .exited(0), "the node that has joined does not stop")
-                // The second time, nobody has to answer.
+                // The second start must work without an answer from the first node.
                 cluster.pause(first)
             }
             cluster.resume(first)
@@ -89,7 +89,7 @@ extension ClusterTests {
         }
     }
 
-    /// Half of a shard's keys get a shard of their own, while clients count in both halves and the node that moves them is killed.
+    /// Half of a shard's keys move to a new shard while clients increment counters in both halves, and the node that moves them is killed.
     @Test(.timeLimit(.minutes(5))) func aShardIsSplitUnderLoad() async throws {
         try await withCluster(try Cluster()) { cluster in
             try cluster.startServing()
@@ -132,7 +132,7 @@ extension Cluster {
         FileManager.default.fileExists(atPath: "\(data(of: node))/\(shard)/ledger.sqlite")
     }
 
-    /// A node tells its clients of changes, whether it has a replica or not.
+    /// Expects that `node` publishes a keyspace event for a write through `writer`, even if it has no replica of the key.
     func expectNews(of key: String, at node: Node, from writer: Node) throws {
         let listener = try RESPClient(node.client, seconds: 5)
         expect(try listener.ask(["CONFIG", "SET", "notify-keyspace-events", "KEA"]) == .ok, "the events can't be turned on")
@@ -145,8 +145,8 @@ extension Cluster {
         expect(hasCome, "\(node.name) does not hear that \(key) has changed")
     }
 
-    /// Runs `decree apply` while clients count, and kills a node once the command has said something. Returns how many increments of each key were
-    /// acknowledged.
+    /// Runs `decree apply` while clients increment `keys`, and kills `victim` once the command prints `word`. Returns the number of
+    /// acknowledged increments of each key.
     fileprivate func apply(killing victim: Node, once word: String, keys: [String]) throws -> [String: Int] {
         let log = directory + "/apply.log"
         let command = try ChildProcess([DecreeExecutable.path, "apply", "--config", configuration, "--wait", "60"], standardError: log)

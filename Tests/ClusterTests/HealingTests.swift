@@ -15,7 +15,7 @@ extension ClusterTests {
             try ReplicaFiles(cluster: cluster, node: cluster.nodes[node]).path(.table)
         }
 
-        /// Returns once the first node leads again, with all keys in its table's file and none in memory.
+        /// Writes keys and restarts the first node, so that they are in its table's file and not in memory. Returns once it leads again.
         private static func fill(_ cluster: Cluster, whileStopped: () throws -> Void = {}) throws {
             try cluster.startServing()
             for number in 40..<60 { cluster.insist("SET", "a:user:\(number):balance", "1000") }
@@ -45,7 +45,7 @@ extension ClusterTests {
                 let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
                 let reader = try RESPClient(cluster.nodes[0].client, seconds: 60)
                 cluster.expect(try reader.ask(["READONLY"]) == .ok, "no READONLY")
-                // No statement reads this page, so the scrub finds it at some moment among the commands.
+                // No statement reads this page, so only the scrub finds the damage, at some point during the commands.
                 let page = try Program.sqlite(Self.table(cluster, 0), ["SELECT rootpage FROM sqlite_schema WHERE name = 'long_values'"])
                 let start = (Int(page.filter(\.isNumber)) ?? 1) - 1
                 try cluster.script("dd if=/dev/zero of=\(Self.table(cluster, 0)) bs=4096 seek=\(start) count=1 conv=notrunc", says: "")
@@ -77,7 +77,7 @@ extension ClusterTests {
                     count += 1
                     cluster.insist("SET", "a:\(count)", "1", "NX")
                 }
-                // The openings back off, so the last ones leave time for a peer's events.
+                // Reopening a replica backs off, so the last rounds leave time for events to arrive from a peer.
                 for round in 1...6 {
                     let mark = try Self.table(cluster, 2) + "-suspect"
                     try cluster.script("echo doubted > \(mark)", says: "")
@@ -98,7 +98,7 @@ extension ClusterTests {
             }
         }
 
-        /// The first node is behind. Either its table has a bad bit and the others have none, or it is sound and the second one is in ruins.
+        /// The first node lags. Either its table has a flipped bit and the others have no table, or it is intact and the second is ruined.
         @Test(.timeLimit(.minutes(5)), arguments: [true, false]) func aSalvageUsesAllThatIsSound(hasOtherLogs: Bool) async throws {
             try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
                 try cluster.startServing()
@@ -128,7 +128,7 @@ extension ClusterTests {
                 let node = cluster.nodes[0]
                 try cluster.startServing()
                 for key in ["a:lost", "a:kept", "b:kept"] { cluster.insist("SET", key, "value of \(key)") }
-                // A restored table has no log behind it.
+                // Restore from a backup, so that the table can't be rebuilt from the log.
                 try cluster.succeed("backup", "--endpoint", "\(node.client)", "--out", cluster.directory + "/backup")
                 cluster.kill([node])
                 try cluster.script("rm -r dc1; decree restore --from backup --node dc1 --data dc1", says: "")
@@ -194,7 +194,7 @@ extension ClusterTests {
             }
         }
 
-        /// The damage matches its sums, as after bad memory.
+        /// The damaged pages have valid checksums, as after a memory fault.
         @Test(.timeLimit(.minutes(5)), arguments: ["backup", "verify"]) func aToolThatFindsDamageTellsTheNode(tool: String) async throws {
             try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
                 try Self.fill(cluster) {

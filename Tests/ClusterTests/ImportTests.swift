@@ -5,7 +5,7 @@ import Foundation
 import Synchronization
 import Testing
 
-/// A Redis beside a cluster, and the commands of `decree` between them.
+/// A Redis server and a cluster, with helpers that run `decree import` between them.
 private struct Move: Sendable {
     let cluster: Cluster
     let redis: RedisServer
@@ -65,7 +65,7 @@ extension ClusterTests {
             defer { move.redis.stop() }
             try move.expect("redis://\(cluster.nodes[1].client)", "--merge", ends: 64, saying: ["the same cluster"])
 
-            // The source has room for its 30 MB, but not for all their dumps.
+            // The source has enough memory for its 30 MB of values, but not for all their dumps as well.
             try move.send(
                 [["CONFIG", "SET", "rdbcompression", "no", "maxmemory", "52mb", "maxmemory-policy", "allkeys-lru"]]
                     + (0..<511).map { ["SET", "a:\($0)", "1"] } + (0..<120).map { ["SETRANGE", "b:\($0)", "250000", "1"] }
@@ -73,7 +73,7 @@ extension ClusterTests {
             try move.expect(move.url, "--plan")
             cluster.expect(try RESPClient.ask(move.redis.address, ["DBSIZE"]) == .integer(631), "the scan has evicted keys")
 
-            // The source forbids INFO, and comes back empty.
+            // The source forbids INFO, and restarts empty.
             for index in 0..<120 { try move.send([["DEL", "b:\(index)"]]) }
             let follower = try ChildProcess(move.arguments(move.url), standardError: cluster.directory + "/import.log")
             cluster.expect(Deadline(60).wait { (try? move.ask("EXISTS", "a:0")) == .integer(1) }, "no copy")
@@ -114,7 +114,7 @@ extension ClusterTests {
             cluster.expect(try move.ask("LRANGE", "a:list", "0", "-1").items.compactMap(\.text) == Array(numbers[2..<17]), "wrong pops")
             follower.killAndWait()
 
-            // The key's time passes, in the cluster and in the import's list.
+            // Simulate the key's expiry, both in the cluster and in the import's expiry list.
             _ = try move.ask("DEL", "b:cart")
             let list = URL(fileURLWithPath: cluster.directory + "/import/expiry-list")
             var records = try Data(contentsOf: list)
@@ -157,7 +157,7 @@ extension ClusterTests {
             }
             let follower = try ChildProcess(move.arguments(move.url), standardError: log + ".last")
             defer { follower.killAndWait() }
-            // Progress may still come from the import that was killed, before this one has learnt the other nodes' addresses.
+            // Progress may still come from the killed import, so wait until this one has learned the other nodes' addresses.
             cluster.expect(
                 Deadline(60).wait { (try? String(contentsOfFile: log + ".last", encoding: .utf8))?.contains("follows") == true }, "no start"
             )
@@ -242,7 +242,7 @@ extension ClusterTests {
             try move.expect(dump, "--skip-unsupported", saying: ["without 1 key", "40 bytes behind the end"])
             try move.expect(dump, "--skip-unsupported", ends: 78, saying: ["already: add to"])
 
-            // The key's first TTL is over when the AOF is read, and its second one is not.
+            // When the AOF is read, the key's first TTL has expired and its second has not.
             let folder = cluster.directory + "/aof"
             try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
             try move.send([["DEL", "nowhere"], ["SAVE"]])

@@ -2,7 +2,7 @@ import DecreeProcesses
 import Foundation
 import Testing
 
-/// An operator's command must not take a shard without a leader for one that is in order.
+/// Operators' commands must not mistake a shard without a leader for a healthy one.
 extension ClusterTests {
     private static func shards(low: String = "nodes: [dc3, dc4]", high: String = "m..") -> String {
         "  low: { keys: ..m, \(low) }\n  high: { keys: \(high), nodes: [dc1] }"
@@ -14,7 +14,7 @@ extension ClusterTests {
         try #require(Deadline(60).wait { cluster.nodes.allSatisfy { cluster.status($0)?.map?.epoch == 1 } })
     }
 
-    /// Only the replica on dc4 is left.
+    /// Leaves `low` with only its replica on dc4, and so without a majority.
     private func takeMajorityOfLow(_ cluster: Cluster) throws {
         cluster.kill([cluster.nodes[2], cluster.nodes[3]])
         try cluster.start(cluster.nodes[3])

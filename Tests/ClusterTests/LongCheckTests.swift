@@ -6,7 +6,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// A lock on the large table holds up the end of its check, and so keeps its replica closed.
+    /// A lock on the large table keeps its check from finishing, and so keeps its replica closed.
     @Test(.timeLimit(.minutes(3))) func otherShardsServeWhileALargeTableIsChecked() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
             let node = cluster.nodes[0]

@@ -130,7 +130,7 @@ extension ClusterTests {
             }
         }
 
-        /// A restored cluster has the first map, which does not replace a node's file.
+        /// A restored cluster's map has epoch 1, which does not override a node's cluster file.
         @Test(.timeLimit(.minutes(4))) func aFileFromBeforeASplitBeginsNoShardInARestoredCluster() async throws {
             try await withCluster(try Cluster(shards: Self.whole)) { cluster in
                 let (lost, backup, oldFile) = (cluster.nodes[0], cluster.directory + "/backup", cluster.directory + "/old.yaml")

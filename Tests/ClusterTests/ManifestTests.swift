@@ -35,13 +35,13 @@ extension ClusterTests {
                     }
                 }
                 try orchestrator.expectNothingLeftToDo()
-                // The last reads of the history then go to the restored cluster.
+                // The history's final reads then go to the restored cluster.
                 try orchestrator.backUpAndRestore()
                 load.expectRightAnswers(cluster, manifest)
             }
         }
 
-        /// `Orchestrator` takes these for granted.
+        /// Checks the settings that `Orchestrator` assumes.
         @Test func kubernetesStartsAndNamesAllPodsAndEvictsOne() throws {
             let file = try KubernetesFile()
             let set = try file.object("StatefulSet").spec

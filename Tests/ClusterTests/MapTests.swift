@@ -12,7 +12,7 @@ extension ClusterTests {
         try await withCluster { cluster in
             let former = try cluster.startWithMap()
             let late = cluster.nodes[2]
-            // No node can write its file now, not even as root.
+            // A directory at the temporary file's path keeps the nodes from rewriting the cluster file, even as root.
             try FileManager.default.createDirectory(atPath: cluster.configuration + ".part", withIntermediateDirectories: false)
             cluster.kill([late])
             let next = former.replacing(Self.whole, with: Self.halves)
@@ -25,7 +25,7 @@ extension ClusterTests {
             try cluster.apply(next, says: "epoch 2 goes on")
             try cluster.apply(former, exits: 78, says: "takes back the split")
 
-            // Alone, the node has only its copy and its file.
+            // Started alone, the node has only its copy of the map and its cluster file.
             cluster.kill(cluster.nodes)
             try (former + "reads: quorum\n").write(toFile: cluster.configuration, atomically: true, encoding: .utf8)
             try cluster.start(late)
@@ -96,7 +96,7 @@ extension ClusterTests {
         }
     }
 
-    /// The node makes a new replica meanwhile, which takes some time.
+    /// The same change makes the node create a new replica, which takes some time.
     @Test(.timeLimit(.minutes(3))) func aNodeThatTheStatusNamesFindsItselfInTheFile() async throws {
         try await withCluster { cluster in
             let (node, ports) = (cluster.nodes[0], FreePorts.pick(2))

@@ -36,7 +36,7 @@ extension ClusterTests {
                 let removed = merged + ", removed: true }\n"
                 try cluster.apply(shards: removed + joined)
                 cluster.expect(!FileManager.default.fileExists(atPath: cluster.data(of: node) + "/shard1"), "the replica is still there")
-                // The nodes share one file here. One that is away would still have the former.
+                // The nodes share one cluster file here. A node that was down would still have the old one, so write that back.
                 try cluster.writeConfiguration(shards: merged + " }" + joined)
                 try cluster.start(away)
                 cluster.expect(Deadline(60).wait { cluster.status(away)?.shards.count == 1 }, "the node that was away keeps its map")
@@ -80,7 +80,7 @@ extension ClusterTests {
         }
     }
 
-    /// The new shard's only node is down, so the split can't end.
+    /// The new shard's only node is down, so the split can't finish.
     @Test(.timeLimit(.minutes(3))) func aSplitIsCalledOff() async throws {
         let stuck = "  low: { keys: ..m }\n  high: { keys: m.., from: low, nodes: [dc3] }"
         try await withCluster(try Cluster(shards: stuck)) { cluster in
@@ -89,7 +89,7 @@ extension ClusterTests {
             cluster.expect(
                 Deadline(60).wait { cluster.status(node)?.shard("low")?.featureLevel == 8 && cluster.status(node)?.map?.epoch == 1 },
                 "no map")
-            // A new shard serves its receiver's keys only after the receiver has said that it lacks them.
+            // The source shard serves the keys of a pending split only after the receiver has reported that it lacks them.
             cluster.insist("GET", "x")
             cluster.kill([cluster.nodes[2]])
             cluster.expect(Deadline(30).wait { (try? RESPClient.ask(node.client, ["SET", "x", "kept"])) == .ok }, "SET is refused")

@@ -146,7 +146,7 @@ extension ClusterTests {
                 cluster.expect(waits, "it does not say what it waits for:\n\(cluster.lastLines(node))")
                 process.signal(SIGTERM)
                 cluster.expect(process.wait(seconds: 30) == .exited(0), "it does not stop")
-                // A second process can't start: its reason is a line of the same form.
+                // A second process fails to start, and must log the reason as JSON too.
                 let failure = try Program.run(cluster.command(node, data: "/dev/null") + options).output
                 let lines = try (cluster.logText(of: node) + failure).split(separator: "\n").map {
                     try JSONDecoder().decode(Line.self, from: Data($0.utf8))

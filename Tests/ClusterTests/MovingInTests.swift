@@ -12,7 +12,7 @@ extension ClusterTests {
                 let fields = (try? RESPClient.ask(node.client, ["SENTINEL", "MASTERS"]))?.items.first?.items.compactMap(\.text) ?? []
                 return fields.count > 5 ? "\(fields[3]):\(fields[5])" : nil
             }
-            // A host keeps the primary that it has got while its own node did not serve.
+            // Reset first, since a client's host stays with the primary that it was given while its own node did not serve.
             func namesItself() -> Bool {
                 _ = try? RESPClient.ask(own.client, ["SENTINEL", "RESET", "*"])
                 return named(by: own) == "\(own.client)"

@@ -3,7 +3,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// `OLD_SQLITE` names a folder with a `libsqlite3.so.0` before 3.38.
+    /// `OLD_SQLITE` names a folder with a `libsqlite3.so.0` older than 3.38.
     @Test(.timeLimit(.minutes(1)), .enabled(if: ProcessInfo.processInfo.environment["OLD_SQLITE"] != nil, "no OLD_SQLITE"))
     func anOldSQLiteIsRefusedBeforeAnyFileIsMade() async throws {
         try await withCluster { cluster in

@@ -3,7 +3,7 @@ import DecreeRESP
 import Foundation
 import Testing
 
-/// `decree` with variables.
+/// A command line that runs `decree` with these environment variables.
 private func line(_ variables: [String], _ words: String...) -> [String] { ["env"] + variables + [DecreeExecutable.path] + words }
 
 private func logsIn(_ address: SocketAddress, _ login: String...) -> Bool {
@@ -21,7 +21,7 @@ extension Cluster {
             ending == .exited(code) && output.contains(text) && output.split(separator: "\n").count == 1, "\(ending) \(output)", location)
     }
 
-    /// Starts a command as process 1 of new namespaces. Returns its process ID outside, once it has printed `text`.
+    /// Starts a command as process 1 of new namespaces. Returns its process ID on the host, once it has printed `text`.
     fileprivate func startContainer(_ words: [String], until text: String) throws -> Int32 {
         let parent = try start(nodes[0], with: container + ["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"] + words).identifier
         guard Deadline(60).wait(until: { logText(of: nodes[0]).contains(text) }),
@@ -151,7 +151,7 @@ extension ClusterTests {
                 cluster.expect((try? JSONSerialization.jsonObject(with: Data(text.utf8))) != nil, "no JSON: \(text)")
             }
 
-            // A command without a handler of its own waits for its file. The pipe opens for writing once the command reads it.
+            // A command without its own signal handler blocks on its file. Opening the pipe for writing succeeds once the command reads it.
             let pipe = cluster.directory + "/pipe"
             mkfifo(pipe, 0o600)
             let shell = ["sh", "-c", "echo has begun; exec \"$@\"", "sh"]

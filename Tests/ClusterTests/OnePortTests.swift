@@ -35,7 +35,7 @@ extension ClusterTests {
         }
     }
 
-    /// The commands run as a group whose packets reach only the loopback address of dc1.
+    /// The commands run under a group ID whose packets can reach only the loopback address of dc1.
     @Test(
         .timeLimit(.minutes(4)), .enabled(if: Namespaces.areAvailable && Program.path(of: "setpriv") != nil, "needs root, ip, nft, setpriv")
     )
@@ -85,7 +85,7 @@ extension ClusterTests {
             cluster.expect(
                 try cluster.decree(["status", "--check"] + endpoint, endsWith: 1).contains("dc1 has the only copy"), "no warning")
             try cluster.insist("DECREE", "CONFIG").text?.write(toFile: alone, atomically: true, encoding: .utf8)
-            // A tunnel that has ended says nothing about the cluster at the file's addresses.
+            // If the endpoint is down, as when a tunnel has closed, `apply` must not fall back to the file's addresses.
             let other = cluster.directory + "/other.yaml"
             try (String(contentsOfFile: alone, encoding: .utf8) + "reads: quorum\n").write(toFile: other, atomically: true, encoding: .utf8)
             try cluster.decree(["apply", "--config", other, "--endpoint", "\(cluster.nodes[1].client)"], endsWith: 69)

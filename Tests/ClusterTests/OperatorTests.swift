@@ -70,7 +70,7 @@ extension ClusterTests {
             try run(["status", "--key", foreign + "/ops.key"] + endpoint + own, endsWith: 78, "does not belong")
             try run(["status", "--certificate", folder + "/none.pem"] + endpoint, endsWith: 78, "none.pem")
 
-            // With another authority, the node refuses the certificate that the continuous backup has begun with.
+            // Replace the authority, so that the node refuses the certificate that the continuous backup started with.
             let follow = [DecreeExecutable.path, "backup", "--follow", "--out", cluster.followed] + endpoint + trusting + own
             let follower = try ChildProcess(follow, standardError: cluster.followed + ".log")
             defer { follower.killAndWait() }

@@ -5,7 +5,7 @@ import Testing
 
 private let oneShard = "  shard1: { keys: \"*\" }"
 
-/// A page arrives only if it is asked for. Larger requests are ignored, as if the budget for reading around were spent.
+/// Simulates a kernel that caches a page only on explicit request. It ignores larger requests, as if its read-ahead budget were spent.
 private let kernelThatFetchesNothing = """
     #include <errno.h>
     #include <stdio.h>
@@ -76,7 +76,7 @@ extension ClusterTests {
             }
         }
 
-        /// Permissions do not bind root, so a link to itself gives the error.
+        /// Permissions do not apply to root, so a symbolic link to itself produces the read error.
         @Test func whatCannotBeReadIsNotMissing() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: oneShard)) { cluster in
                 try cluster.startServing()

@@ -51,7 +51,7 @@ extension ClusterTests {
             }
             cluster.expect(isCurrent, "DECREE CONFIG has the former users")
             let join = ["serve", "--join", "\(first.client)", "--node", "dc2", "--data", cluster.data(of: second)]
-            // The second start finds the permissions of an earlier release.
+            // The second start finds the file permissions that an earlier release left.
             for _ in 0..<2 {
                 try cluster.start(second, with: ["env", "DECREE_PASSWORD=sesame", DecreeExecutable.path] + join)
                 _ = cluster.insist(password: "sesame", "ACL", "SETUSER", "app", ">secret", at: 1)
@@ -148,7 +148,7 @@ extension ClusterTests {
             func start(_ node: Int) throws {
                 try cluster.start(cluster.nodes[node], with: cluster.command(cluster.nodes[node], configuration: file(node)))
             }
-            /// Waits for the last node's refusal, and fails if it gives the key before.
+            /// Waits until the last node refuses clients. Fails if it returns the key before that.
             func expectRefusal(_ occasion: String) {
                 var reply: Reply?
                 _ = Deadline(60).wait {

@@ -2,7 +2,7 @@ import DecreeFuzzing
 import DecreeRandomness
 import Testing
 
-/// Clusters with a past (docs/internals/cluster-tests.md).
+/// Tests of clusters that have been through a random history of changes (docs/internals/cluster-tests.md).
 extension ClusterTests {
     @Test(.timeLimit(.minutes(20)), arguments: TestSeeds.some(UInt64(Rescue.Way.allCases.count)))
     func aRescueAfterAnyHistoryHasWhatWasAcknowledged(seed: UInt64) async throws {

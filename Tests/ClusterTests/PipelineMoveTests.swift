@@ -4,12 +4,12 @@ import Synchronization
 import Testing
 
 extension ClusterTests {
-    /// The nodes are 60 ms apart, and a connection always has commands on their way.
+    /// The nodes are 60 ms apart, and the connection always has commands in flight.
     @Test(.timeLimit(.minutes(6))) func aPipelineKeepsItsOrderWhileItsNodeGetsAndLosesAReplica() async throws {
         try await withCluster(try Cluster(nodeCount: 4)) { cluster in
             var layout = Layout(nodeCount: 4)
             layout.shards[0].nodes = [0, 1, 2]
-            // A former member asks the first node first, and so needs longer to find this leader.
+            // A former member tries the first node first, and so takes longer to find this leader.
             layout.shards[0].leader = 1
             let deployment = try Deployment(cluster, layout: layout, isDistant: true, readOnly: [])
             defer { deployment.close() }

@@ -12,7 +12,7 @@ extension ClusterTests {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.whole)) { cluster in
             let node = cluster.nodes[0]
             try cluster.serve(Self.whole, writing: "x")
-            // The key may be in the log alone.
+            // The key may be only in the log.
             cluster.kill([node])
             try cluster.expectRefusal(of: Self.apart, "low has the key 'x', which the cluster file gives to high")
             try cluster.serve(Self.whole, reading: "x")
@@ -72,7 +72,7 @@ extension ClusterTests {
         }
     }
 
-    /// The second split is in the file before the first has begun, so `middle` has to take the keys of `high` along.
+    /// The second split is in the file before the first begins, so the keys of `high` have to pass through `middle`.
     @Test(.timeLimit(.minutes(3))) func aShardThatCameFromASplitIsSplitAgain() async throws {
         let chain = "  low: { keys: \"..m\" }\n  middle: { keys: \"m..t\", from: low }\n  high: { keys: \"t..\", from: middle }"
         try await withCluster(try Cluster(nodeCount: 1, shards: chain)) { cluster in
@@ -107,7 +107,7 @@ extension Cluster {
         expect(run.ending == .exited(0), "\(arguments): \(run)")
     }
 
-    /// Both a start and `decree check` have to name the cause.
+    /// Expects both a start and `decree check` to refuse these shards, and to name the cause.
     fileprivate func expectRefusal(of shards: String, _ text: String) throws {
         try writeConfiguration(shards: shards)
         let check = [DecreeExecutable.path, "check", "--config", configuration, "--node", nodes[0].name, "--data", data(of: nodes[0])]

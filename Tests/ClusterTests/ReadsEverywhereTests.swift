@@ -81,7 +81,7 @@ extension ClusterTests {
             #expect(try Program.run([DecreeExecutable.path, "apply", "--config", file], seconds: 120).ending == .exited(0))
             #expect(Deadline(60).wait { NodeStatus.ask(far)?.shard("shard1")?.holdsReadLease == true })
         }
-        // The map has the relay's addresses now, and the nodes still have to find each other.
+        // The map now has the relay's addresses. Without the relay, the nodes must still find each other.
         try run([]) {}
     }
 }
@@ -95,14 +95,14 @@ extension Cluster {
         }
     }
 
-    /// dc3 has to answer while the other nodes stand still. On a busy machine its lease may end first, so there are several attempts.
-    /// The answers of all attempts have to be current.
+    /// Expects dc3 to answer reads while the other nodes are paused. Retries, since on a busy machine its lease may expire first. No
+    /// attempt may return a stale value.
     fileprivate func expectLocalReads(_ location: SourceLocation = #_sourceLocation) {
         let isLocal = Deadline(90).wait {
             guard holderCount(of: "shard1") == 2, leader(of: "shard1") == nodes[0], let before = forwardedCount else { return false }
             let text = UUID().uuidString
             let value = Reply.bulk(Array(text.utf8))
-            // A node stops trying a script that it has had to send to the leader, so each attempt has another one.
+            // Each attempt uses a new script, since a node stops running a script locally once it has had to forward it to the leader.
             let script = "return redis.call('GET', KEYS[1]) -- \(text)"
             let reads: [(commands: [[String]], reply: Reply)] = [
                 ([["GET", "a"]], value), ([["HVALS", "a:hash"]], .array([value])), ([["LRANGE", "a:list", "0", "0"]], .array([value])),
@@ -112,7 +112,7 @@ extension Cluster {
             insist("HSET", "a:hash", "f", text, at: 1)
             insist("LPUSH", "a:list", text, at: 1)
             insist("SET", "a", text)
-            // This read may have to wait for the leader's word that the last write is chosen.
+            // This read may have to wait until the leader reports the last write as chosen.
             expect(insist("GET", "a", at: 2) == value, "a holder lacks an acknowledged write", location)
             for node in nodes.prefix(2) { pause(node) }
             defer { for node in nodes.prefix(2) { resume(node) } }

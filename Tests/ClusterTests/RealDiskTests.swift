@@ -73,7 +73,7 @@ extension ClusterTests {
             }
         }
 
-        /// A copy of a mounted image has what a power cut would leave.
+        /// A copy of a mounted image contains what a power cut would leave.
         @Test(.timeLimit(.minutes(3))) func newAndRenewedCertificatesSurviveAPowerCut() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: Self.shard)) { cluster in
                 defer { _ = try? runShell("umount --lazy disk after", in: cluster.directory) }

@@ -14,7 +14,7 @@ extension ClusterTests {
         cluster.expect(found == values, "the keys have \(found) instead of \(values)")
     }
 
-    /// Removes the shards whose lines have a `%`.
+    /// Merges and then removes the shards whose lines have a `%`.
     private func mergeAndRemove(_ cluster: Cluster, _ shards: String) throws {
         for field in ["", ", removed: true"] { try cluster.apply(shards: shards.replacing("%", with: field)) }
     }
@@ -96,7 +96,7 @@ extension ClusterTests {
             let (fresh, other) = (try copy(cluster, 0, as: "fresh"), try copy(cluster, 1, as: "other"))
             try restart(cluster, from: [stale, other], shards: "  all: { keys: '*' }", saying: "lack their later writes")
             try expect(cluster, toHave: ["old", "old", "new", "new"])
-            // What is left of a removed shard must not hold back the shard that has its keys.
+            // A leftover copy of a removed shard must not roll back the shard that took over its keys.
             try restart(cluster, from: [stale, fresh, other], shards: "  all: { keys: '*' }")
             try expect(cluster, toHave: ["new", "new", "new", "new"])
         }
@@ -115,13 +115,13 @@ extension ClusterTests {
             let (low, high) = (try copy(cluster, 0, as: "low"), try copy(cluster, 1, as: "high"))
             try restart(cluster, from: [stale.low, high], shards: "  all: { keys: '*' }")
             try expect(cluster, toHave: ["new", "new", "new", "new"])
-            // Only the source's past has the keys now.
+            // Now the keys exist only in the source shard's state from before the merge.
             try restart(cluster, from: [low, stale.high], shards: "  all: { keys: '*' }", saying: "low: WRITES MAY BE MISSING")
             try expect(cluster, toHave: ["old", "old", "old", "old"])
         }
     }
 
-    /// Its volume is not mounted. The older copy in the other directory must not stand in for it without a word.
+    /// The replica's volume is not mounted. The restore must not silently use the older copy in the other directory instead.
     @Test(.timeLimit(.minutes(4))) func aSurvivorsReplicaThatCannotBeReadIsNamed() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: ..m }\n  high: { keys: m.. }")) { cluster in
             try cluster.startAll()
@@ -139,7 +139,7 @@ extension ClusterTests {
         }
     }
 
-    /// A copy of the first node's directory. The node goes on.
+    /// Copies the first node's directory, and restarts the node.
     private func staleCopy(_ cluster: Cluster) throws -> String {
         let stale = try copy(cluster, 0, as: "stale")
         try cluster.start(cluster.nodes[0])

@@ -42,7 +42,7 @@ extension ClusterTests {
         }
     }
 
-    /// Beyond ten shards the views are copies.
+    /// With more than ten shards, the views read from copies.
     @Test(.timeLimit(.minutes(3)), arguments: [0, 10])
     func theQuestionsOfTheManualAreAnsweredOnALiveNode(furtherShards: Int) async throws {
         let shards =

@@ -4,7 +4,7 @@ import DecreeRESPWriter
 import Testing
 
 extension ClusterTests {
-    /// Each node is back before the others miss its streams.
+    /// Each node restarts before the others notice that its connections are gone.
     @Test(.timeLimit(.minutes(3))) func loadedScriptsSurviveARollingRestart() async throws {
         try await withCluster { cluster in
             try cluster.startServing(seconds: 30)

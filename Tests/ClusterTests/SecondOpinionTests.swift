@@ -5,7 +5,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// One run, or runs with the following seeds for `DECREE_MINUTES`.
+    /// Runs once, or with consecutive seeds for `DECREE_MINUTES` minutes.
     @Test("answers as Redis does", .enabled(if: RedisServer.program != nil, "no Redis is installed"))
     func secondOpinion() async throws {
         let environment = ProcessInfo.processInfo.environment

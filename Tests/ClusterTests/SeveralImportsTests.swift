@@ -4,7 +4,7 @@ import DecreeRESPWriter
 import Foundation
 import Testing
 
-/// Two servers of Redis beside a cluster. As a Redis Cluster, the first has the hash tag `{b}`, and the second has `{a}`.
+/// Two Redis servers and a Decree cluster. If they form a Redis Cluster, the first owns the hash tag `{b}`, and the second `{a}`.
 private struct TwoSources: Sendable {
     let cluster: Cluster
     private(set) var servers: [RedisServer] = []
@@ -23,7 +23,7 @@ private struct TwoSources: Sendable {
         for index in 0..<2 { wait("no Redis Cluster") { try send(index, "CLUSTER", "INFO").text?.contains("cluster_state:ok") == true } }
     }
 
-    /// Returns the port of its cluster bus.
+    /// Starts a server, and returns the port of its cluster bus.
     private mutating func addServer(isInCluster: Bool) throws -> String {
         let folder = cluster.directory + "/redis\(servers.count)"
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
@@ -33,7 +33,7 @@ private struct TwoSources: Sendable {
         return bus
     }
 
-    /// It becomes the third server.
+    /// Adds a third server, as a replica of the one at `index`.
     mutating func addReplica(of index: Int) throws {
         let bus = try addServer(isInCluster: true)
         let id = try send(index, "CLUSTER", "MYID").text ?? ""
@@ -229,7 +229,7 @@ extension ClusterTests {
             try sources.moveSlot(of: "a:{b}", from: 0, to: 1)
             try sources.expect(0, "--cut-over", ends: 78, saying: "have moved")
             try sources.expect(0, "--cut-over", "--without-source", ends: 78, saying: "have moved")
-            // Once the slot is back, only the stream tells of it.
+            // Once the slot is back, only the replication stream shows that it moved.
             try sources.moveSlot(of: "a:{b}", from: 1, to: 0)
             try sources.expect(1, "--cut-over", "--skip-unsupported", ends: 78, saying: "have moved")
             for index in 0..<2 { try sources.expect(index, "--abandon", saying: "is abandoned") }

@@ -95,7 +95,7 @@ extension ClusterTests {
         "names the sqlite3 shell that is in the way of a replica, and goes on when it has left", .timeLimit(.minutes(3)))
     func shellsAreNamed() async throws {
         let sqlite = try #require(Program.path(of: "sqlite3"))
-        // A reader is in the way only while less than twice the reserve is free. The reserve's file is not made then.
+        // A reader blocks the replica only while less than twice the reserve is free. The reserve's file is not created in that case.
         var disk = statvfs()
         try #require(statvfs(NSTemporaryDirectory(), &disk) == 0)
         let mebibytes = min(disk.f_bavail * disk.f_frsize / 3 * 2, 1 << 40) >> 20

@@ -144,7 +144,7 @@ extension ClusterTests {
         }
     }
 
-    /// A thread's stack has the size of `ulimit -s`, so `ulimit -v` limits the threads. Unlike `ulimit -u`, that also binds root.
+    /// A thread's stack has the size of `ulimit -s`, so `ulimit -v` limits the threads. Unlike `ulimit -u`, that also applies to root.
     @Test(.timeLimit(.minutes(2)), arguments: [0, 3, 8, 12]) func aStartWithoutEnoughThreadsEndsWithOneLine(threads: Int) async throws {
         try await withCluster { cluster in
             let limits = "ulimit -s \(4 << 20); ulimit -v \((4 * threads + 3) << 20)"
@@ -171,7 +171,7 @@ extension ClusterTests {
     }
 }
 
-/// Another program that occupies a port.
+/// Occupies a port, as another program would.
 struct Listener {
     private let descriptor: Int32
 

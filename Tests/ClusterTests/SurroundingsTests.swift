@@ -14,7 +14,7 @@ extension ClusterTests {
             defer { process.killAndWait() }
             let answers = Deadline(30).wait { process.poll() != nil || cluster.status(node) != nil }
             guard answers, process.poll() == nil else { return cluster.fail("it does not serve: \(String(describing: process.poll()))") }
-            // This process can't report why it ends either.
+            // A second process on the directory must exit too, although it can't log the reason.
             let second = try ChildProcess(cluster.command(node), standardError: log == "stuck" ? stuck.path : log)
             defer { second.killAndWait() }
             let ending = second.wait(seconds: 30)
@@ -51,7 +51,7 @@ extension ClusterTests {
         }
     }
 
-    /// The lock's file is closed only when the storage is freed, and most parts of a node refer to that storage.
+    /// The lock file is closed only when the storage is freed, and most parts of a node hold a reference to that storage.
     @Test(.timeLimit(.minutes(2))) func aChangeOfSettingsFreesTheFormerNodeAlsoWithABlockedClient() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
@@ -122,7 +122,7 @@ extension ClusterTests {
         guard ending == .exited(0) else { throw HarnessFailure(description: "prlimit: \(output)") }
     }
 
-    /// libfaketime sets a variable too. Only a static runtime loses the arguments by that, so this library takes them from a dynamic one itself.
+    /// Simulates libfaketime, which sets a variable. That loses the arguments only with a static runtime, so clear them for a dynamic one.
     @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "clang") != nil, "no C compiler"))
     func argumentsSurviveAPreloadedLibraryThatSetsAVariable() async throws {
         try await withCluster(try Cluster(nodeCount: 1)) { cluster in

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension Cluster {
-    /// Makes `tls/dc1.pem`, which is for the name `localhost` and for no address.
+    /// Creates `tls/dc1.pem`, which is valid for the name `localhost` but for no IP address.
     fileprivate func makeCertificateWithoutAddress() throws {
         try script(
             """

@@ -77,7 +77,7 @@ extension ClusterTests {
             let old = cluster.nodes[2]
             cluster.use(DecreeExecutable.released, for: old)
             try cluster.startServing()
-            // A leader keeps its log for a follower that it has heard lately, so it restarts too.
+            // Restart the leader too, since it keeps its log for a follower that it heard from recently.
             cluster.kill([old, cluster.nodes[0]])
             try cluster.start(cluster.nodes[0])
             cluster.insist("SET", "key", "first")

@@ -52,7 +52,7 @@ extension ClusterTests {
             try cluster.decree(balance)
             let isSpread = Deadline(30).wait { Set(["sa", "sb", "sc"].compactMap(cluster.leader)).count == 3 }
             cluster.expect(isSpread, "one node leads several shards")
-            // A sparse file makes an empty shard look large. It has no middle, so the advice to split it can't be carried out.
+            // A sparse file makes an empty shard look large. It has no split point, so the advice to split it can't be applied.
             try cluster.script("for shard in dc?/sc; do truncate -s 1100M $shard/snapshots/filler; done", says: "")
             try cluster.decree(balance + ["--split", "sa"])
             cluster.expect(cluster.leader(of: "sa-2") != nil, "the shard is not split")

@@ -66,7 +66,7 @@ extension ClusterTests {
             cluster.expect(Deadline(30).wait { FileManager.default.fileExists(atPath: data + "/cluster.map/copy.json") }, "no map")
             cluster.expect(cluster.terminate(cluster.nodes[0]) == .exited(0), "it does not stop")
             cluster.expect(try cluster.succeed("sql", data, query) == "11\n", "keys are missing")
-            // The limit on file sizes has the same effect as a full temporary folder.
+            // The limit on file sizes has the same effect as a full temporary directory.
             let run = try Program.run([
                 "sh", "-c", "trap '' XFSZ; ulimit -f 800; exec \"$0\" \"$@\"", DecreeExecutable.path, "sql", data, query,
             ])
@@ -77,7 +77,7 @@ extension ClusterTests {
         }
     }
 
-    /// With `.bail on`, SQLite 3.52 and 3.53 exit with 0 after such a statement.
+    /// With `.bail on`, SQLite 3.52 and 3.53 exit with 0 after a statement that is passed with `-cmd`.
     @Test(.timeLimit(.minutes(2))) func sqlPassesNoStatementAsAnOption() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             try cluster.startAll()

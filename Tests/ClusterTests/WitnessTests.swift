@@ -15,7 +15,7 @@ extension ClusterTests {
             guard cluster.waitUntilServing([first, third]) else { return }
             cluster.expect(try RESPClient.ask(third.client, ["SET", "kept", "value"]) == .ok, "the write failed")
             cluster.kill([first, third])
-            // The file alone changes no role.
+            // Editing the cluster file alone changes no role.
             try cluster.writeConfiguration(shards: "  all: { keys: '*', witnesses: [dc2] }")
             for node in [second, third] { try cluster.start(node) }
             try cluster.expectWitness(third)
@@ -58,7 +58,7 @@ extension Cluster {
         return result.output
     }
 
-    /// The node has no keys, and its clients read them all the same.
+    /// Expects that the node is a witness: it stores no keys, but still serves its clients.
     fileprivate func expectWitness(_ node: Node) throws {
         guard waitUntilServing([node], seconds: 60) else { return }
         let client = try RESPClient(node.client, seconds: 10)

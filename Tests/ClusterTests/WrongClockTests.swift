@@ -72,7 +72,7 @@ extension Cluster {
         for node in nodes { try start(node, with: prefix + command(node)) }
     }
 
-    /// The words before a command whose wall clock is ahead.
+    /// The command prefix that sets a process's wall clock ahead.
     func clockAhead(milliseconds: Int) throws -> [String] {
         try preloading(
             """

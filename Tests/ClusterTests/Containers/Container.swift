@@ -4,7 +4,7 @@ import Testing
 
 /// Runs a `ContainerSpec` without a container engine: as process 1 and as its user, in a root that has this machine's programs.
 struct Container: Sendable {
-    /// The only reliable check is to try it.
+    /// Whether containers can run on this machine. The only reliable check is to try it.
     static let isAvailable: Bool =
         Namespaces.areAvailable && ["nsenter", "setpriv", "ldd"].allSatisfy { Program.path(of: $0) != nil }
         && (try? Program.run(["unshare", "--pid", "--fork", "--mount-proc", "true"]))?.ending == .exited(0)
@@ -17,7 +17,7 @@ struct Container: Sendable {
     private var volume: String { cluster.data(of: node) }
     private var processFile: String { volume + ".pid" }
 
-    /// The ID of process 1, as this machine sees it. Nil unless it runs.
+    /// The host's process ID of the container's process 1. Nil if it is not running.
     private var processID: Int32? {
         guard cluster.process(node)?.poll() == nil else { return nil }
         return (try? String(contentsOfFile: processFile, encoding: .utf8)).flatMap { Int32($0) }
@@ -38,7 +38,7 @@ struct Container: Sendable {
 
     func removeVolume() throws { try FileManager.default.removeItem(atPath: volume) }
 
-    /// Runs a command in the container, as `kubectl exec` does. `output` is a file of this machine for its standard output.
+    /// Runs a command in the container, as `kubectl exec` does. Its standard output goes to the host file `output`.
     func run(_ words: [String], output: String? = nil) throws -> (ending: ChildProcess.Ending, output: String) {
         guard let processID else { throw HarnessFailure(description: "\(spec.name) does not run") }
         let redirection = output.map { ["sh", "-c", #"exec "$@" >"$0""#, $0] } ?? []
@@ -46,13 +46,13 @@ struct Container: Sendable {
         return try Program.run(redirection + entering + asUser(words), seconds: 120)
     }
 
-    /// Runs another container with the same volume, as `docker compose run` does. `input` is a file of this machine for its standard input.
+    /// Runs another container with the same volume, as `docker compose run` does. Its standard input is the host file `input`.
     func runBeside(_ arguments: [String], variables: [String] = [], input: String) throws -> (ending: ChildProcess.Ending, output: String) {
         let words = isolated(["env"] + variables + spec.entrypoint + arguments, processFile: processFile + ".beside")
         return try Program.run(["sh", "-c", #"exec "$@" <"$0""#, input] + words, seconds: 120)
     }
 
-    /// One success counts, whatever the manifest's threshold. So the next fault comes as early as it can.
+    /// Whether the readiness probe passes once. The manifest's threshold is ignored, so that the next fault comes as early as possible.
     var isReady: Bool { passes(spec.readinessProbe) }
     var isLive: Bool { spec.livenessProbes.allSatisfy(passes) }
 
@@ -90,7 +90,7 @@ struct Container: Sendable {
         return user + ["env", "-i", "-C", spec.workingDirectory] + variables + words
     }
 
-    /// The mounts exist only in the container's namespace, and go with it.
+    /// The script that builds the container's root. Its mounts exist only in the container's namespace, and disappear with it.
     private func setup(processFile: String) -> String {
         """
         umask 022

@@ -5,10 +5,10 @@ import Foundation
 /// `Namespaces`, which stand for published ports.
 struct ContainerNetwork: Sendable {
     let namespaces: Namespaces
-    /// Stands for the name server. All containers read it at each look-up.
+    /// The hosts file that replaces a name server. All containers read it at each look-up.
     let hostsFile: String
 
-    /// Nil cuts the node off from the others.
+    /// Gives the node the address 10.78.0.`number`. Nil cuts it off from the others.
     func setAddress(of node: Cluster.Node, to number: Int?) throws {
         try namespaces.check(node.prefix + ["ip", "address", "flush", "dev", "peer", "to", "10.78.0.0/24"])
         if let number { try namespaces.check(node.prefix + ["ip", "address", "add", "10.78.0.\(number)/24", "dev", "peer"]) }
@@ -17,7 +17,7 @@ struct ContainerNetwork: Sendable {
 
     func publish(_ addresses: [String: Int]) throws {
         let lines = ["127.0.0.1 localhost\n"] + addresses.map { "10.78.0.\($0.value) \($0.key)\n" }
-        // The containers have mounted this very file, so it is not replaced.
+        // Write in place, because the containers have bind-mounted this file.
         try lines.joined().write(toFile: hostsFile, atomically: false, encoding: .utf8)
         chmod(hostsFile, 0o644)
     }

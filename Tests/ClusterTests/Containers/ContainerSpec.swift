@@ -55,7 +55,7 @@ struct ContainerSpec: Sendable {
         }
     }
 
-    /// `path` begins at the repository's root.
+    /// Reads a file. `path` is relative to the repository's root.
     static func text(of path: String) throws -> String {
         let root = URL(fileURLWithPath: #filePath).pathComponents.dropLast(4)
         return try String(contentsOfFile: NSString.path(withComponents: root + [path]), encoding: .utf8)

@@ -2,12 +2,12 @@ import DecreeProcesses
 import Foundation
 import Testing
 
-/// Takes three containers through what happens to them in operation. Like a real orchestrator, it only starts, stops and probes them.
+/// Runs three containers through operational scenarios. Like a real orchestrator, it only starts, stops and probes them.
 final class Orchestrator {
     private let cluster: Cluster
     private let network: ContainerNetwork
     private let containers: [Container]
-    /// By host name. The containers see a change only once it is published.
+    /// The last number of each container's address, by host name. The containers see a change only once it is published.
     private var addresses: [String: Int] = [:]
 
     init(_ specs: [ContainerSpec], _ cluster: Cluster, _ network: ContainerNetwork) {
@@ -52,7 +52,7 @@ final class Orchestrator {
         try publishAndWaitUntilReady()
     }
 
-    /// The second volume goes as soon as the probe passes. If it passed too early, the cluster would lose its majority for good.
+    /// Deletes the second volume as soon as the probe passes. If it passed too early, the cluster would lose its majority for good.
     func loseTwoVolumes() throws {
         for container in containers.prefix(2) {
             try container.crash()
@@ -92,7 +92,7 @@ final class Orchestrator {
         cluster.expect(isHealthy, status.output)
     }
 
-    /// Without `address`, the container gets one that none has had.
+    /// Starts the container at `address`, or else at an unused address.
     private func start(_ container: Container, at address: Int? = nil) throws {
         let address = address ?? (addresses.values.max() ?? 0) + 1
         addresses[container.spec.host] = address

@@ -5,11 +5,11 @@ import DecreeRESPWriter
 /// Knows which of the `ModelKey`s a trial has written, and compares a node's answers with that. It accepts a refusal, an unknown outcome
 /// and a broken connection. Any other error is a wrong answer.
 struct AnswerModel {
-    /// What was wrong, by the name of the key.
+    /// A description of each wrong answer, by key name.
     typealias Mismatches = [String: String]
 
     private var written: Set<String> = []
-    /// These writes have got no answer, and may or may not have happened.
+    /// Keys whose writes got no answer, and so may or may not have happened.
     private var uncertain: Set<String> = []
 
     mutating func doubtAllWrites() { uncertain.formUnion(written) }
@@ -27,7 +27,7 @@ struct AnswerModel {
         return wrong
     }
 
-    /// Asks again until all reads are answered, or the node has ended.
+    /// Reads the keys and returns the wrong answers. Retries until all reads are answered, or the node exits.
     func read(_ keys: [ModelKey] = ModelKey.all, at node: Cluster.Node, of cluster: Cluster) throws -> Mismatches {
         var wrong = Mismatches()
         var open = keys.flatMap { key in key.reads.map { (key: key, read: $0) } }
@@ -65,7 +65,7 @@ struct AnswerModel {
         return replies
     }
 
-    /// `KEYS` takes another path through the file than a look-up does.
+    /// Checks the result of `KEYS`, which takes a different path through the file than a look-up does.
     private func list(at node: Cluster.Node) -> Mismatches {
         let replies = Self.send([0, 1, 3].map { ($0, ["KEYS", "*"]) }, to: node).compactMap(\.self).filter { $0.errorCode == nil }
         guard replies.count == 3 else { return [:] }

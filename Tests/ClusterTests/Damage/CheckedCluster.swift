@@ -29,7 +29,7 @@ final class CheckedCluster {
         outcomes.append(try load.run(during: body))
     }
 
-    /// Returns false if so many writes are not acknowledged within a minute, or before `isHopeless`.
+    /// Writes until `count` writes are acknowledged. Returns false if a minute passes first, or `isHopeless` returns true.
     func write(_ count: Int, unless isHopeless: () -> Bool = { false }) throws -> Bool {
         var isDone = false
         try underLoad { load in
@@ -69,8 +69,8 @@ final class CheckedCluster {
         guard votes else { throw HarnessFailure(description: "\(victim.name) does not vote:\n\(cluster.lastLines(victim))") }
     }
 
-    /// Does what a supervisor and an operator would do, and checks the result. Some damage shows only when its page is read or written, so
-    /// the victim may end once more.
+    /// Recovers the victim as a supervisor and an operator would, and checks the result. Some damage shows only when its page is read or
+    /// written, so the victim may exit once more.
     func recover() throws {
         for isLast in [false, true] {
             try revive()

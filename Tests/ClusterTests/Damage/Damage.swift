@@ -4,7 +4,7 @@ import DecreeRandomness
 import Foundation
 import Testing
 
-/// Something that happens to the files of one replica.
+/// One way to damage the files of a replica.
 struct Damage: Sendable, CustomTestStringConvertible {
     /// The state of the node when its files are damaged.
     enum Moment {
@@ -19,7 +19,7 @@ struct Damage: Sendable, CustomTestStringConvertible {
         (testDescription, self.moment, self.apply) = (name, moment, apply)
     }
 
-    /// `make test-long` tries one damage for each way in which a node can react. `DECREE_DAMAGES` asks for all, and for so many random ones.
+    /// By default, one damage for each way in which a node can react. `DECREE_DAMAGES=N` selects all of them, plus N random ones.
     static var selected: [Damage] {
         let environment = ProcessInfo.processInfo.environment
         guard let count = environment["DECREE_DAMAGES"].flatMap({ UInt64($0) }) else {
@@ -102,7 +102,7 @@ struct Damage: Sendable, CustomTestStringConvertible {
 
     private static func frameOffset(_ frame: Int) -> Int { 32 + frame * (24 + 4096) }
 
-    /// The valid frames of a write-ahead log. They have the salt of its header.
+    /// Counts the valid frames of a write-ahead log: those that have the salt of its header.
     private static func frameCount(_ log: Data) -> Int {
         var count = 0
         while frameOffset(count + 1) <= log.count, log.dropFirst(frameOffset(count) + 8).prefix(8) == log[16..<24] { count += 1 }

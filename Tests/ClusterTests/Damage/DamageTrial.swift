@@ -3,8 +3,8 @@ import DecreeRESP
 import Foundation
 import Testing
 
-/// Damages a copy of a specimen, and runs every tool and two starts on it. Each gives the acknowledged data, or fails with the cause and
-/// with advice, which the trial follows.
+/// Damages a copy of a specimen, runs every tool on it, and starts the node twice. Each must either return the acknowledged data, or fail
+/// with the cause and with advice, which the trial then follows.
 struct DamageTrial {
     let cluster: Cluster
     let specimen: Specimen
@@ -17,7 +17,7 @@ struct DamageTrial {
     private var isBackup: Bool { ["plain", "followed"].contains(folder) }
     private var target: String { isBackup ? "\(cluster.directory)/\(folder)" : cluster.data(of: victim) }
 
-    /// The damage that one node's files can't reveal: docs/damage.md, "What can't be known".
+    /// Whether this is damage that one node's files can't reveal: docs/damage.md, "What can't be known".
     private var mayGoUnnoticed: Bool {
         switch (damage.path.split(separator: "/").dropFirst().last, damage.kind) {
         case (nil, .older): !isBackup
@@ -26,7 +26,7 @@ struct DamageTrial {
         }
     }
 
-    /// Whether the damage is in what SQLite searches by.
+    /// Whether the damage is in a column that SQLite uses as a search key.
     private var isInSearchKey: Bool { "\(damage)".contains(/table-.*(key_values\.(id|key)|element_rows\.(collection|place))$/) }
 
     func run() throws {
@@ -34,7 +34,7 @@ struct DamageTrial {
         let verdict = try decree("verify", target)
         cluster.expect(!isInSearchKey || verdict.output.contains(/DAMAGED|NEEDS PEER|repairable/), "verify misses a hidden row")
         if folder != "followed" { expectRows(try decree("sql", target, Specimen.query), mayBeOlder: mayGoUnnoticed) }
-        // A restore repairs nothing. What the node can repair, a salvage has to save whole.
+        // A restore does not repair. But if the node could repair the damage, a salvage must recover all the data.
         let isRepairable: Bool = verdict.isDone && verdict.output.contains("that the node repairs by itself")
         let isRestored = try restore(isRepairable: isRepairable)
         cluster.expect(isRestored || isRepairable || !verdict.isDone, "verify passes what restore refuses: \(verdict.output)")
@@ -52,7 +52,7 @@ struct DamageTrial {
 
     // MARK: Tools
 
-    /// A failure has to be an orderly one.
+    /// Runs a tool, and expects either success or one of the exit codes for a handled error.
     private func decree(_ words: String..., and more: [String] = []) throws -> (isDone: Bool, output: String) {
         let (ending, output) = try Program.run([DecreeExecutable.path] + words + more, seconds: 120)
         cluster.expect([0, 69, 74, 78].contains { ending == .exited($0) }, "decree \(words[0]) ends with \(ending): \(output)")
@@ -76,7 +76,7 @@ struct DamageTrial {
         let sources = (isBackup ? [target] : cluster.nodes.map(cluster.data)).flatMap { ["--from", $0] }
         let options = sources + ["--config", cluster.configuration, "--out", out]
         let first = try decree("restore", and: options)
-        // A followed backup that ends early looks like a copy that was made early, and the restore says how far it reaches.
+        // A truncated continuous backup looks like an earlier copy of it, and the restore reports up to what time it has writes.
         var mayBeOlder = mayGoUnnoticed && isAlone || folder == "followed" && damage.kind != .bit && first.output.contains("before 2")
         if !first.isDone {
             expectCause(in: first.output)
@@ -109,10 +109,10 @@ struct DamageTrial {
         return folder == "stopped"
     }
 
-    /// A single node has its users only in this folder.
+    /// Whether the damage loses the users, which a single node keeps only in this folder.
     private var losesUsers: Bool { damage.path == "cluster.map" }
 
-    /// The other nodes are lost before the victim can heal.
+    /// Runs `decree recover` on the victim, as if the other nodes were lost before it could heal.
     private func recover() throws {
         if !isAlone {
             try layOut()
@@ -136,14 +136,14 @@ struct DamageTrial {
 
     // MARK: Starts
 
-    /// Whether the victim has ended, or has stopped the damaged shard.
+    /// Whether the victim has exited, or has stopped the damaged shard.
     private var hasEnded: Bool { cluster.process(victim)?.poll() != nil || stopReason != nil }
 
     private var stopReason: String? { cluster.status(victim)?.shards.lazy.compactMap(\.stoppedByDamage).first }
 
     private var refusal: String { stopReason ?? cluster.lastLines(victim, 1) }
 
-    /// Nil if the victim ends instead.
+    /// Waits until the victim serves, and returns its rows. Nil if it exits or stops the shard instead.
     private func awaitRows() -> String? {
         var rows: String?
         let isSettled = Deadline(60).wait {
@@ -184,7 +184,7 @@ struct DamageTrial {
         cluster.expect(votes, "it does not vote again:\n\(cluster.lastLines(victim, 6))")
     }
 
-    /// Returns whether the victim serves. A supervisor starts a node again that has given up its table.
+    /// Starts the victim, and returns whether it serves. Like a supervisor, restarts it once if it exits after discarding its table.
     private func start(mayRetry: Bool = true) throws -> Bool {
         cluster.process(victim)?.killAndWait()
         try cluster.start(victim)

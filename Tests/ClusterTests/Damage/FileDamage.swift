@@ -7,9 +7,9 @@ import Foundation
 struct FileDamage: Sendable, CustomStringConvertible {
     enum Kind: Equatable {
         case missing, empty, older
-        /// A bit in the middle of a file that is no database.
+        /// Flips a bit in the middle of a file that is not a database.
         case bit
-        /// A bit of the last row of a database's table.
+        /// Flips a bit in the last row of a database's table.
         case value(table: String, column: String)
     }
 
@@ -21,15 +21,15 @@ struct FileDamage: Sendable, CustomStringConvertible {
         if case .value(let table, let column) = kind { "\(path): a bit of \(table).\(column)" } else { "\(path): \(kind)" }
     }
 
-    /// These tables say what all other rows mean, so each of their columns is tried. Of the others, the seed picks one.
+    /// All other rows depend on these tables, so each of their columns is damaged. For other tables, the seed picks one column.
     private static let centralTables = ["state", "log_segments", "key_values"]
 
-    /// Lists the damages of everything in `directory`. `older` is an earlier copy of it.
+    /// Lists the damages to try on everything in `directory`. `older` is an earlier copy of it.
     static func all(in directory: String, older: String, seed: UInt64) throws -> [FileDamage] {
         let files = FileManager.default
         var random = SplitMix64(seed: seed)
         return try files.subpathsOfDirectory(atPath: directory).sorted().flatMap { path -> [FileDamage] in
-            // Any other damage through the link is one of the table's own file.
+            // This is a link, so any other damage to it would be damage to the table's own file.
             if path.contains("/table.sqlite") { return [FileDamage(path: path, kind: .missing)] }
             let (own, former) = ("\(directory)/\(path)", "\(older)/\(path)")
             var kinds: [Kind] = [.missing]
@@ -58,7 +58,7 @@ struct FileDamage: Sendable, CustomStringConvertible {
             try files.removeItem(atPath: own)
             try files.copyItem(atPath: "\(older)/\(path)", toPath: own)
         case .bit:
-            // A text with another digit still parses.
+            // In JSON, change a digit, so that the text still parses.
             try Damage.edit(own) { bytes in
                 let middle = bytes.count / 2
                 bytes[path.contains(".json") ? bytes[middle...].firstIndex { 0x30...0x39 ~= $0 } ?? middle : middle] ^= 1
@@ -68,7 +68,7 @@ struct FileDamage: Sendable, CustomStringConvertible {
     }
 
     private static func filledTables(of file: String) throws -> [(String, [String])] {
-        // Without a write-ahead log, a reader would leave one.
+        // If there is no write-ahead log, open the file as immutable, since a reader would leave one behind.
         let file = FileManager.default.fileExists(atPath: file + "-wal") ? file : "file:\(file)?immutable=1"
         let tables = try Program.sqlite(file, ["SELECT name FROM sqlite_schema WHERE type = 'table'"]).split(separator: "\n")
         let queries = tables.map { "SELECT '\($0)', (SELECT group_concat(name, '|') FROM pragma_table_info('\($0)')) FROM \($0) LIMIT 1" }

@@ -1,4 +1,4 @@
-/// One key of the data that trials damage: how it is made, and what Redis's rules make its commands answer.
+/// One key of the data that trials damage: the commands that create it, and the answers that Redis would give for it.
 /// An answer is the list of a reply's strings and numbers.
 struct ModelKey: Sendable {
     struct Read: Sendable {
@@ -16,11 +16,11 @@ struct ModelKey: Sendable {
 
     let name: String
     var database = 0
-    /// These commands make the state of the older file.
+    /// The commands that produce the state of the older file.
     let early: [[String]]
-    /// These follow, and make the state at which a trial begins.
+    /// The commands that follow `early`, and produce the state at which a trial begins.
     let late: [[String]]
-    /// A trial sends it at most once.
+    /// The key's write and its expected answer. A trial sends it at most once.
     let write: (words: [String], answer: [String])
     let reads: [Read]
 

@@ -1,13 +1,13 @@
 import DecreeRandomness
 import Foundation
 
-/// What a disk may do to a table's file.
+/// The ways in which a disk may damage a table's file.
 enum PageDamage: CaseIterable {
     case bit, zeroedSector, olderPage, swappedPages, olderFile
 
     private static let pageBytes = 4096
 
-    /// Changes the file in place, since a node may have it open. Returns what it has done.
+    /// Damages the file in place, since a node may have it open. Returns a description of the damage.
     func apply(to path: String, older olderPath: String, using random: inout SplitMix64) throws -> String {
         let older = try Data(contentsOf: URL(fileURLWithPath: olderPath))
         let file = try FileHandle(forUpdating: URL(fileURLWithPath: path))

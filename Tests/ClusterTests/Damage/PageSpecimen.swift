@@ -3,7 +3,7 @@ import DecreeRESP
 import Foundation
 import Testing
 
-/// The directories of a cluster that has all `ModelKey`s, and whose log is too short to make them again.
+/// The directories of a cluster that has all `ModelKey`s, and whose log is too short to rebuild them.
 ///
 /// The folders `stopped` and `killed` have the same data, but in `killed` the last writes are only in the table's `-wal`.
 /// The folder `older` has the keys' early state.

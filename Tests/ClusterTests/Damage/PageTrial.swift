@@ -6,7 +6,7 @@ import Testing
 
 /// Damages the leader's table in a copy of a specimen. Then it reads, writes and backs up in a random order, and compares with the model.
 struct PageTrial {
-    /// A trial may have several. Those in capitals fail it.
+    /// A trial may have several outcomes. Those whose text is in capitals fail it.
     enum Outcome: String, CaseIterable {
         case unnoticed = "the node has not met the damage"
         case intact = "the table was found sound"
@@ -78,7 +78,7 @@ struct PageTrial {
         guard isSettled else { throw HarnessFailure(description: "it neither leads nor ends:\n\(cluster.lastLines(victim, 4))") }
     }
 
-    /// Each step leaves most keys out of the node's caches, so that the next one reads the file too.
+    /// Runs one step. It leaves most keys out of the node's caches, so that the next step also reads the file.
     private mutating func take(_ step: Step) throws {
         let keys = ModelKey.all.filter { _ in random.next() % 3 == 0 }
         switch step {
@@ -95,7 +95,7 @@ struct PageTrial {
         let command = try ChildProcess(
             [DecreeExecutable.path, "backup", "--endpoint", "\(victim.client)", "--out", out], standardError: out + ".log")
         defer { command.killAndWait() }
-        // A backup would wait for a single node to come back.
+        // If the only node has exited, the backup would keep waiting for it.
         let isOver = Deadline(120).wait { command.poll() != nil || specimen.nodeCount == 1 && ending != nil }
         guard isOver else { return fail(.stuck, "the backup does not end") }
         if case .signaled(let signal)? = command.poll() { return fail(.stuck, "the backup ends with signal \(signal)") }
@@ -151,7 +151,7 @@ struct PageTrial {
         return unnamed.count <= unnamedMax || report.contains("VALUES MAY BE OUTDATED")
     }
 
-    /// The victim has stopped in good order. If it has checked or replaced its table, that has to be sound now.
+    /// Records how the victim, which stopped cleanly, handled the damage. If it checked or rebuilt its table, the table must be intact.
     private mutating func noteRepair() throws {
         let log = cluster.logText(of: victim)
         let outcome: Outcome = log.contains("made again") ? .madeAgain : log.contains("is sound") ? .intact : .unnoticed
@@ -161,7 +161,7 @@ struct PageTrial {
         if verdict.ending != .exited(0) || verdict.output.contains("repairable") { fail(.notHealed, verdict.output) }
     }
 
-    /// For a node without damage, which must not end.
+    /// Reads all keys at an undamaged node, and returns the wrong answers. An exit of the node counts as one.
     private func readAll(at node: Cluster.Node, of cluster: Cluster) throws -> AnswerModel.Mismatches {
         let wrong = try model.read(at: node, of: cluster)
         return cluster.process(node)?.poll() == nil ? wrong : [node.name: "it ends: \(cluster.lastLines(node, 2))"]

@@ -3,8 +3,8 @@ import DecreeRESP
 import Foundation
 import Testing
 
-/// The files that a cluster has left, and what it has acknowledged. Shard `a` has compacted its log, so its table is the only copy
-/// at a node. Shard `b` has its whole log, and a snapshot.
+/// The files that a cluster left, and the data that it acknowledged. Shard `a` has compacted its log, so its table is a node's only copy of
+/// its keys. Shard `b` has its whole log, and a snapshot.
 ///
 /// The folders `killed` and `stopped` have the nodes' directories. `plain` and `followed` are backups. `older` has an earlier state of
 /// the nodes' directories and of both backups.
@@ -66,7 +66,7 @@ struct Specimen: Sendable {
         try save(as: "stopped")
     }
 
-    /// What a node answers, in the form of `rows`. Nil unless it answers all of it.
+    /// Reads a node's data, in the form of `rows`. Nil if any read fails.
     static func rows(at node: Cluster.Node, withUsers: Bool) -> String? {
         guard let client = try? RESPClient(node.client, seconds: 10), case .array(let keys)? = try? client.ask(["KEYS", "*"]),
             (try? client.ask(["ACL", "USERS"]))?.items.contains(where: { $0.text == "second" }) == true || !withUsers
@@ -81,9 +81,9 @@ struct Specimen: Sendable {
         return text
     }
 
-    /// Returns once every node has applied the writes.
+    /// Sets a key in each shard, and waits until every node has applied the writes.
     private static func write(_ value: String, _ cluster: Cluster) throws {
-        // A transaction ties the two logs together, so that the loss of one could take the other back.
+        // A transaction links the two logs, so that losing one could force a rollback of the other.
         cluster.insist("MSET", "a:last", "0", "b:last", "0")
         for key in ["b:last", "a:last"] { cluster.insist("SET", key, value) }
         let isEverywhere = Deadline(60).wait {

@@ -12,7 +12,7 @@ extension Cluster {
 
     @discardableResult func succeed(_ words: String...) throws -> String { try decree(words) }
 
-    /// Sends the command again while it is refused.
+    /// Sends the command, and retries for up to 30 s while it is refused. Fails the test if the last reply is an error.
     @discardableResult func insist(_ words: String..., at node: Int = 0) -> Reply { insist(words, at: node) }
 
     @discardableResult func insist(_ words: [String], at node: Int = 0) -> Reply {

@@ -2,7 +2,7 @@ import DecreeProcesses
 import Foundation
 
 extension Cluster {
-    /// Compiles C functions that replace the system's, and returns the words that make a command use them.
+    /// Compiles C functions that override the system's, and returns the command prefix that preloads them.
     func preloading(_ source: String) throws -> [String] {
         let library = directory + "/preloaded.so"
         try source.write(toFile: library + ".c", atomically: true, encoding: .utf8)

@@ -29,7 +29,7 @@ extension Cluster {
         return ["a", "b"].allSatisfy { (try? client.ask(["SET", "\($0):ready:\(node.name)", "yes"])) == .ok }
     }
 
-    /// How many followers hold a read lease, by their own status. Nil unless the leader names the same ones.
+    /// The number of followers that report holding a read lease. Nil unless the leader lists the same holders.
     func holderCount(of shard: String) -> Int? {
         let replicas = nodes.compactMap { node in status(node)?.shard(shard).map { (node: node.name, shard: $0) } }
         guard let leader = replicas.first(where: { $0.shard.role == "leader" }) else { return nil }
@@ -58,7 +58,7 @@ extension Cluster {
         }
     }
 
-    /// A table that differs from the others is rebuilt, so afterwards only the log shows it.
+    /// Expects that no node logged a table mismatch. A table that differs is rebuilt, so afterwards only the log shows it.
     func expectNoTableHasDiffered(_ location: SourceLocation = #_sourceLocation) {
         for node in nodes {
             let lines = logText(of: node).split(separator: "\n").filter { $0.contains("DIFFER") || $0.contains("had other rows") }

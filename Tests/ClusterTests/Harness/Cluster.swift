@@ -12,7 +12,7 @@ final class Cluster: Sendable {
         let peer: SocketAddress
         let client: SocketAddress
         let http: SocketAddress
-        /// Words before the command, for example `ip netns exec NAME`.
+        /// Prefix for the node's command line, for example `ip netns exec NAME`.
         let prefix: [String]
     }
 
@@ -23,7 +23,7 @@ final class Cluster: Sendable {
     /// The program that each node runs. Without an entry it is the one that was built together with these tests.
     private let programs = Mutex<[String: String]>([:])
 
-    /// A failure that a test has found.
+    /// A test failure, kept until it can be recorded as an issue.
     struct Finding: Sendable {
         let text: String
         let location: SourceLocation
@@ -34,11 +34,11 @@ final class Cluster: Sendable {
           shard2: { keys: "b*", leader: dc2 }
         """
 
-    /// The lines with which nodes beyond loopback start without a password.
+    /// Cluster file lines that let nodes listen on non-loopback addresses without a password.
     static let openAccess = "users: |\n  user default on nopass ~* &* +@all\n"
 
     /// - Parameters:
-    ///   - shards: Their lines in the cluster file.
+    ///   - shards: The shards' lines in the cluster file.
     ///   - settings: Further lines of the cluster file.
     convenience init(nodeCount: Int = 3, shards: String = Cluster.usualShards, settings: String = "") throws {
         let ports = FreePorts.pick(3 * nodeCount)
@@ -74,7 +74,7 @@ final class Cluster: Sendable {
         return "  \(node.name): { datacenter: Datacenter\(number), peer: \(node.peer), client: \(node.client), http: \(node.http) }"
     }
 
-    /// Runs `decree apply` with these shards, to its end.
+    /// Runs `decree apply` with these shards, and waits for it to finish.
     func apply(shards: String, settings: String = "") throws {
         let path = directory + "/applied.yaml"
         try writeConfiguration(shards: shards, settings: settings, to: path)
@@ -132,7 +132,7 @@ final class Cluster: Sendable {
         for node in nodes { try start(node) }
     }
 
-    /// Ends the nodes with `kill -9`. A node that had already ended by itself is a failure.
+    /// Kills the nodes with `SIGKILL`. Fails the test if a node had already exited.
     func kill(_ nodes: [Node]) {
         servers.kill(nodes.map(\.name))
         for node in nodes where process(node) != nil {

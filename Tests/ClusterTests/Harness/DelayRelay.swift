@@ -1,6 +1,6 @@
 import Foundation
 
-/// Passes TCP connections on to another address, and delays their bytes in both directions.
+/// A TCP proxy that delays the bytes in both directions.
 final class DelayRelay: Sendable {
     private let listener: Int32
     private let acceptor: Worker
@@ -21,14 +21,14 @@ final class DelayRelay: Sendable {
         }
     }
 
-    /// Open connections end with the processes at their ends.
+    /// Stops accepting connections. An open connection lasts until one of its peers closes it.
     func stop() {
         shutdown(listener, Int32(SHUT_RDWR))
         acceptor.join()
         close(listener)
     }
 
-    /// An accepted socket inherits the options.
+    /// Creates a TCP socket with `TCP_NODELAY` and `SO_REUSEADDR`. Accepted sockets inherit these options.
     private static func newSocket() -> Int32 {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         var yes: Int32 = 1
@@ -56,7 +56,7 @@ final class DelayRelay: Sendable {
         while true {
             let now = monotonicNanoseconds()
             if let first = held.first, first.due <= now {
-                // The end of the stream travels as an empty piece.
+                // An empty chunk marks the end of the stream.
                 guard !first.bytes.isEmpty, send(sink, first.bytes, first.bytes.count, Int32(MSG_NOSIGNAL)) == first.bytes.count else {
                     return
                 }

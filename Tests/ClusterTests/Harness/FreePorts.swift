@@ -2,11 +2,11 @@ import Foundation
 import Synchronization
 
 enum FreePorts {
-    /// The kernel assigns higher ports to clients, so a node finds its port free again after it was down. A single node also takes the
-    /// port that is 10,000 above its own.
+    /// Below the kernel's ephemeral ports, so a node's port is still free when it restarts. A single node also uses the port that is 10,000
+    /// above its own.
     private static let range: Range<UInt16> = 10_000..<20_000
     private static let last = Mutex(UInt16.random(in: range))
-    /// A process locks one byte of this file for each of its ports, until it ends. So no other test takes the port of a node that is down.
+    /// A process locks one byte of this file per port until it exits, so that no other test takes the port of a stopped node.
     private static let claims = open("/tmp/decree-test-ports-\(getuid())", O_CREAT | O_WRONLY | O_CLOEXEC | O_NOFOLLOW, 0o600)
 
     /// Consecutive ports of 127.0.0.1 that are free for TCP and UDP.

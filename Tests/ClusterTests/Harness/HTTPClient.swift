@@ -9,7 +9,7 @@ enum HTTPClient {
         var body: String
     }
 
-    /// Nil if the node does not answer.
+    /// Sends a `GET` request. Returns nil if the node does not answer.
     static func get(_ path: String, from address: SocketAddress, seconds: Int = 10) -> Answer? {
         var bytes: [UInt8] = []
         do throws(ClientFailure) {

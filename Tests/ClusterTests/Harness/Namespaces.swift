@@ -98,7 +98,7 @@ struct Namespaces: Sendable {
         return nodes.allSatisfy { node in deadline.wait { write("ready", through: node) } }
     }
 
-    /// Bash can open TCP connections itself, and RESP allows inline commands.
+    /// Sets a key in each shard through the node, and returns whether all writes succeeded. Uses Bash's `/dev/tcp` and inline commands.
     func write(_ value: String, _ shards: [String] = Workload.shards, through node: Cluster.Node) -> Bool {
         let script = """
             exec 3<>/dev/tcp/\(node.client.host)/\(node.client.port) || exit 1

@@ -26,7 +26,7 @@ final class NotifySocket: Sendable {
         close(descriptor)
     }
 
-    /// Waits for a message that has the line `end`, and returns all lines up to it; fewer if none comes for 30 s.
+    /// Returns all lines received, up to the message that has the line `end`. Returns early if no message arrives for 30 s.
     func lines(through end: String) -> [String] {
         var lines: [String] = []
         while !lines.contains(end) {

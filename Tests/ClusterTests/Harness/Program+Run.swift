@@ -1,13 +1,13 @@
 import DecreeProcesses
 import Foundation
 
-/// A step of a test can't be done.
+/// A step of a test could not be carried out.
 struct HarnessFailure: Error, CustomStringConvertible {
     let description: String
 }
 
 extension Program {
-    /// Runs a program to its end, or kills it after `seconds`.
+    /// Runs a program until it exits, or kills it after `seconds`.
     static func run(_ arguments: [String], seconds: Double = 30) throws -> (ending: ChildProcess.Ending, output: String) {
         let file = FileManager.default.temporaryDirectory.appendingPathComponent("decree-output-\(UUID().uuidString)").path
         defer { unlink(file) }
@@ -16,7 +16,7 @@ extension Program {
         return (ending, (try? String(contentsOfFile: file, encoding: .utf8)) ?? "")
     }
 
-    /// Runs statements in a `sqlite3` shell that only reads, and returns their rows.
+    /// Runs statements in a read-only `sqlite3` shell, and returns their rows.
     static func sqlite(_ file: String, _ statements: [String]) throws -> String {
         let (ending, output) = try run(["sqlite3", "-readonly", "-cmd", ".timeout 10000", file] + statements)
         guard ending == .exited(0) else { throw HarnessFailure(description: "\(file): \(output)") }

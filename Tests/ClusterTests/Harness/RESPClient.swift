@@ -21,13 +21,13 @@ extension RESPClient {
 
     func ask(_ words: [String]) throws(ClientFailure) -> Reply { try ask(bytes: words.map { Array($0.utf8) }) }
 
-    /// For words that are not text.
+    /// Sends a request with binary arguments, and returns the reply.
     func ask(bytes words: [[UInt8]]) throws(ClientFailure) -> Reply {
         try stream.send(Reply.strings(words).bytes(as: .resp2))
         return try reply()
     }
 
-    /// Leaves the replies unread.
+    /// Sends the commands without reading their replies.
     func send(_ commands: [[String]]) throws(ClientFailure) { try stream.send(commands.flatMap { Reply.request($0) }) }
 
     /// Sends all requests as one pipeline. Returns the last reply of each group, which for a transaction is that to `EXEC`.

@@ -7,13 +7,13 @@ extension Reply {
         return String(text.prefix { $0 != " " })
     }
 
-    /// The cluster could not take the command just then, and nothing has happened.
+    /// Whether the cluster temporarily refused the command, which had no effect.
     var isRefusal: Bool { ["UNAVAILABLE", "BUSY", "TRYAGAIN"].contains(errorCode) }
 
-    /// The command may have happened, or may still happen.
+    /// Whether the outcome is unknown: the command may have taken effect, or may still do so.
     var isIndeterminate: Bool { errorCode == "INDETERMINATE" }
 
-    /// One line for people. Different replies give different lines.
+    /// A readable one-line form. Different replies give different lines.
     var shown: String {
         switch self {
         case .simple(let text): "+" + text

@@ -2,10 +2,10 @@ import DecreeBench
 import DecreeProcesses
 import Foundation
 
-/// Stands in for dc1 of three nodes, in a state that a real node is hard to bring into. It answers `DECREE STATUS`, and all else with `OK`.
-/// The other two nodes are down.
+/// A fake dc1 of a three-node cluster, for states that are hard to produce in a real node. It answers `DECREE STATUS`, and replies `OK` to
+/// everything else. The other two nodes are down.
 enum StandInNode {
-    /// Runs a tool against it. `replica` has further JSON fields of its one replica.
+    /// Runs a tool against the fake node. `replica` adds JSON fields to the status of its one replica.
     static func run(
         _ words: String..., featureLevel: Int = 7, replica: String = ""
     ) throws -> (ending: ChildProcess.Ending, output: String) {

@@ -22,7 +22,7 @@ struct PrintedUndo: Decodable {
 }
 
 extension Cluster {
-    /// Returns an instant that the backup reaches, behind all writes so far and before any further one.
+    /// Returns a time after all writes so far and before any later one, once the continuous backup covers it.
     @discardableResult func reachedInstant() -> String {
         let now = Date().timeIntervalSince1970 + 0.002
         expect(Deadline(60).wait { followedUntil(followed) > now + 0.002 }, "the follower does not keep up")
@@ -33,7 +33,7 @@ extension Cluster {
         try json(of: "history \(key) --from \(path) \(options)", endsWith: 0)
     }
 
-    /// The name of the last command that has changed the key.
+    /// The name of the last command that changed the key, such as `low:12.3`.
     func lastCommand(of key: String) throws -> String { try history(of: key, in: "dc1").changes.last?.name ?? "" }
 
     @discardableResult func undo(_ options: String, from path: String = "followed", endsWith code: Int32 = 0) throws -> PrintedUndo {

@@ -17,7 +17,7 @@ extension Cluster {
         return follower
     }
 
-    /// Saves and deletes all keys. Returns their restore once it has written something.
+    /// Backs up and deletes all keys, then starts restoring them. Returns the restore's process once it has written something.
     fileprivate func beginRestore(_ options: [String] = []) throws -> ChildProcess {
         let endpoint = ["--endpoint", "\(nodes[0].client)"]
         try decree(["backup", "--out", directory + "/saved"] + endpoint)
@@ -28,7 +28,7 @@ extension Cluster {
         return restore
     }
 
-    /// Runs `body` while such a restore is paused.
+    /// Runs `body` while a restore from `beginRestore` is paused.
     fileprivate func duringRestore(_ options: String..., body: () -> Void) throws {
         let restore = try beginRestore(options)
         defer { restore.killAndWait() }
@@ -114,7 +114,7 @@ extension ClusterTests {
             }
         }
 
-        /// A restored node's log begins behind a table that it no longer has, as a compacted one does.
+        /// A restored node's log starts from a table state that the node no longer has, as a compacted log does.
         @Test(.timeLimit(.minutes(10))) func withoutAnOlderTableNoValueIsMadeUp() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
@@ -259,7 +259,7 @@ extension ClusterTests {
                 }
                 try cluster.duringRestore { cluster.insist("FLUSHALL") }
                 cluster.expect([0, 5000].map(Reply.integer).contains(cluster.insist("HLEN", "h")), "the hash is back in part")
-                // If the draft were lost just before its rename, a DEL beside that rename would lose the key.
+                // If the draft key were lost just before its rename, a DEL sent with that rename would lose the live key.
                 cluster.insist("SET", "h", "live")
                 try cluster.restoreKeys("h", "--yes", from: cluster.directory + "/saved")
                 try cluster.script("mkdir scratch; decree history h --from dc1 | grep -v 'DEL h'", says: "RENAME")
@@ -312,7 +312,7 @@ extension ClusterTests {
                 let restore = try cluster.beginRestore()
                 defer { restore.killAndWait() }
                 cluster.pause(cluster.nodes[0])
-                // Any other request is sent again after 14 s.
+                // Wait longer than the 14 s after which other requests are retried.
                 _ = restore.wait(seconds: disconnects ? 1 : 17)
                 if disconnects { cluster.kill([cluster.nodes[0]]) } else { cluster.resume(cluster.nodes[0]) }
                 if restore.wait(seconds: 120) == .exited(0) {
@@ -335,7 +335,7 @@ extension ClusterTests {
             }
         }
 
-        /// A tool either has both keys once, or fails, or says what it lacks.
+        /// Each tool must see both keys exactly once, or fail, or report what is missing.
         @Test(.timeLimit(.minutes(5))) func eachToolKnowsEachKindOfPath() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()

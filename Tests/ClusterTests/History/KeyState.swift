@@ -2,10 +2,10 @@ import DecreeRESP
 import DecreeRESPWriter
 import Foundation
 
-/// A key's value in one form, whether a node, `decree history` or `decree sql` has told it.
+/// A key's value in a common form, whether it came from a node, `decree history` or `decree sql`.
 struct KeyState: Equatable {
     var type = "none"
-    /// Each as `name=value`. Only those of a list are not sorted.
+    /// The elements, each as `name=value`. Sorted, unless the key is a list.
     var items: [String] = []
     /// In seconds since 1970.
     var expiresAt: Int?
@@ -80,7 +80,7 @@ struct PrintedHistory: Decodable {
     var changes: [Change]
     let notes: [String]
 
-    /// The values that it knows, in their order.
+    /// The key's known states, in order.
     var states: [KeyState] {
         var items: [String] = []
         return changes.filter { $0.type != "unknown" }.map { change in

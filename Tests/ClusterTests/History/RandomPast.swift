@@ -6,7 +6,7 @@ import Foundation
 /// Sends random commands of all types, and records what a client reads of each key after each of them.
 struct RandomPast {
     static let keys = ["a1", "a2", "a3", "n1", "n2", "n3"]
-    /// A TTL that ends before this time ends at once, so no client has read it.
+    /// An expiry time far in the future. Any earlier TTL in these tests expires immediately, so no client reads it.
     static let farTime = 4_000_000_000
 
     /// K and L are keys, N is a small number, T a far time, and MANY makes a command run in steps. `;` separates requests.
@@ -55,7 +55,7 @@ struct RandomPast {
         states.append(try read())
     }
 
-    /// Leaves out the states that equal the one before.
+    /// Returns the states without consecutive duplicates.
     static func changes(among states: [KeyState]) -> [KeyState] {
         let seen = states.filter { $0.expiresAt ?? farTime >= farTime }.map(\.unordered)
         return zip([KeyState()] + seen, seen).filter { $0 != $1 }.map(\.1)

@@ -2,14 +2,14 @@ import DecreeRESP
 import DecreeRandomness
 import Foundation
 
-/// One client's keys, and what each of its commands has done to them. It learns that by sending the same commands one by one to database 1.
+/// Models one client's keys, and each command's effect on them. It learns the effects by sending the commands one by one to database 1.
 struct UndoModel {
     struct Change {
         let key: String
         let before: KeyState
-        /// Nil for a change by an undo.
+        /// The number of the command that made the change. Nil if an undo made it.
         let command: Int?
-        /// False for a write that has found its effect there already.
+        /// False for a write that changed nothing, because the key was already in the resulting state.
         var isChange = true
     }
 
@@ -37,7 +37,7 @@ struct UndoModel {
         random = SplitMix64(seed: seed &+ UInt64(client))
     }
 
-    /// Returns the requests of some further commands. `reference` is in database 1.
+    /// Generates a few more commands, runs them on `reference`, which has selected database 1, and returns their requests.
     mutating func nextPipeline(_ reference: RESPClient) throws -> [[String]] {
         try (0...random.number(below: 8)).flatMap { _ in
             let pair = Array(keys.shuffled(using: &random).prefix(2))
@@ -70,13 +70,13 @@ struct UndoModel {
         states[key] = state
     }
 
-    /// Up to three commands that have changed something, mostly recent ones.
+    /// Picks up to three commands that changed something, mostly recent ones.
     mutating func choose() -> Set<Int> {
         let all = changes.compactMap(\.command).suffix(random.number(below: 5) == 0 ? 200 : 8)
         return Set(all.shuffled(using: &random).prefix(1 + random.number(below: 3)))
     }
 
-    /// A key of the command, and how many changes of it have come before.
+    /// A key that the command changed, and the number of earlier changes to that key.
     func place(of command: Int) -> (key: String, index: Int)? {
         let changes = changes
         return changes.firstIndex { $0.command == command }.map { own in
@@ -84,7 +84,7 @@ struct UndoModel {
         }
     }
 
-    /// Returns the conflicts.
+    /// Undoes the commands in the model, and returns the keys that conflict.
     mutating func undo(_ commands: Set<Int>, overwrites: Bool) -> Set<String> {
         var conflicts: Set<String> = []
         for key in keys {

@@ -19,7 +19,7 @@ private func withFollowedNode(_ body: @escaping @Sendable (Cluster, _ follower: 
 }
 
 extension Cluster {
-    /// `;` separates requests.
+    /// Sends requests, separated by `;`, as one pipeline, and returns their replies.
     @discardableResult fileprivate func pipeline(_ text: String) throws -> [Reply] {
         let requests = text.split(separator: ";").map { $0.split(separator: " ").map(String.init) }
         let client = try RESPClient(nodes[0].client, seconds: 60)
@@ -336,7 +336,7 @@ extension ClusterTests {
                 cluster.expectValues(["c": nil])
                 try cluster.undo(names[2] + " --yes --overwrite")
                 cluster.expectValues(["c": "1"])
-                // The restored node's log begins behind a table that it does not keep.
+                // The restored node's log starts from a table state that the node does not keep.
                 cluster.insist("SET", "a", "3")
                 let unknown = try cluster.undo(try cluster.lastCommand(of: "a") + " --yes --overwrite", from: "dc1", endsWith: 69)
                 cluster.expect(unknown.keys(to: "unknown") == ["a"], "\(unknown)")

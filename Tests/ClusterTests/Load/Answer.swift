@@ -32,7 +32,7 @@ enum Answer: Hashable, Sendable {
             return .value(reply.text)
         case (.get, .array(let values)):
             guard values.count == 2 else { return nil }
-            // Different values in the two halves mean a torn write. The model then gets a value that nobody has written.
+            // Different values in the two keys mean a torn write. Give the model a value that was never written, so that the check fails.
             return values[0] == values[1] ? .value(values[0].text) : .value("torn: \(values)")
         case (.set, .ok):
             return .done

@@ -32,7 +32,7 @@ final class Bank: Sendable {
         }
     }
 
-    /// Nil if `values` have whole transfers, and at least those of `least`.
+    /// Describes what is wrong with `values`. Nil if all transfers in them are atomic, and each client has at least its count in `least`.
     static func problem(with values: [String: Int], least: [Int]) -> String? {
         let sum = accounts.reduce(0) { $0 + values[$1, default: 0] }
         guard sum == 0 else { return "the accounts have the sum \(sum)" }

@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 /// Clients that add numbered jobs to collections of every kind, in transactions and scripts, and write keys and fields that expire. Between
-/// jobs they send random commands, whose effects the comparison of tables judges. Each client has keys of its own.
+/// jobs they send random commands, whose effects are checked by comparing the replicas' tables. Each client has its own keys.
 final class CollectionLoad: Sendable {
     private struct Jobs {
         var acknowledged: [Int] = []
@@ -13,7 +13,7 @@ final class CollectionLoad: Sendable {
     }
 
     private let prefixes: [String]
-    /// Keys that begin so expire soon. They must not move: release 0.2.0 fails if they expire during a split.
+    /// Prefix of the keys that expire soon. They must not move: release 0.2.0 fails if they expire during a split.
     private let shortLivedPrefix: String
     private let jobs = Mutex<[String: Jobs]>([:])
     private let isStopping = Atomic(false)
@@ -62,7 +62,7 @@ final class CollectionLoad: Sendable {
         for worker in stopping { worker.join() }
     }
 
-    /// Each acknowledged job is in all collections once. A job with an unknown outcome is in all or in none.
+    /// Expects each acknowledged job once in every collection, and a job with an unknown outcome in all or in none.
     func expectNothingLost(_ cluster: Cluster) throws {
         let connection = try RESPClient(cluster.nodes[0].client, seconds: 20)
         for prefix in prefixes {
@@ -96,7 +96,7 @@ final class CollectionLoad: Sendable {
                 let reply = (try? connection.lastReplies([requests(adding: job, prefix)]))?.first
                 record(job, reply, prefix, cluster)
                 guard reply?.isIndeterminate == false else { break }
-                // One at a time, since release 0.2.0 fails if a script runs beside another writer of its collection.
+                // One at a time, since release 0.2.0 fails if a script runs concurrently with another write to its collection.
                 let others: [[[String]]] = [shortLived(job, prefix), draw(&random).requests, draw(&random).requests]
                 guard others.allSatisfy({ (try? connection.lastReplies([$0]))?.first?.isIndeterminate == false }) else { break }
             }

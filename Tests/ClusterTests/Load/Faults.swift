@@ -9,7 +9,7 @@ enum Fault: Hashable, CaseIterable, Sendable {
     case killLeader
     case killTwo
     case killAll
-    /// `kill -9` of a leader, and again as soon as it has returned.
+    /// `kill -9` of a leader, and again as soon as it serves.
     case killLeaderTwice
     /// `SIGSTOP` of a shard's leader, and `SIGCONT` after the others have made progress.
     case pauseLeader

@@ -59,7 +59,7 @@ extension Load {
     }
 }
 
-/// A summary of a load, for people.
+/// A printable summary of a load.
 struct LoadSummary: CustomStringConvertible {
     let calls: Int
     let acknowledged: Int

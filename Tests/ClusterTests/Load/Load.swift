@@ -81,7 +81,7 @@ final class Load: Sendable {
         }
     }
 
-    /// Returns false if the outcome is unknown.
+    /// Sends a request and records its outcome. Returns false if the outcome is unknown.
     private func ask(_ request: Workload.Request, _ client: RESPClient, _ workload: inout Workload, _ process: Int) -> Bool {
         let invoked = monotonicNanoseconds()
         let answer: Answer

@@ -5,8 +5,8 @@ import Testing
 
 /// Upgrades five nodes of the last release one after the other, under load and while shards are split.
 ///
-/// The first three nodes hold all shards but `held`. Only dc4 has that one, so its split stands still while dc4 is down: it begins under
-/// the old release and ends under the new one. dc5 has no shard, so it still runs the old release when the shards use the new level.
+/// The first three nodes hold all shards but `held`. Only dc4 has that one, so its split stalls while dc4 is down: it begins under the old
+/// release and ends under the new one. dc5 has no shard, so it still runs the old release when the shards use the new level.
 struct RollingUpgrade {
     private let cluster: Cluster
     private let seed: UInt64
@@ -14,7 +14,7 @@ struct RollingUpgrade {
     private let collections: CollectionLoad
     private let bank = Bank()
 
-    /// `mixed` has a new leader, and gets its keys from an old one. For `late` it is the other way round.
+    /// The leader of `mixed` runs the new release, and gets its keys from a leader on the old one. For `late` it is the other way round.
     static let shards = """
           shard1: { keys: "a..a:s", leader: dc1, nodes: [dc1, dc2, dc3] }
           held: { keys: "a:s..b", from: shard1, nodes: [dc4] }
@@ -27,9 +27,9 @@ struct RollingUpgrade {
     private static let fillers = ["shard1": "a:filler", "shard2": "b:filler", "mixed": "b:u", "late": "b:q", "shard3": "c:filler"]
     private static let (oldLevel, newLevel) = (7, 8)
     private static let readLeases = "reads: everywhere\n"
-    /// The nodes that get transfers: the first to be upgraded, the last one with replicas, and one without any.
+    /// The nodes that coordinate transfers: the first to be upgraded, the last one with replicas, and one without any.
     private static let coordinators = [0, 2, 4]
-    /// So many values keep the split of `held` busy until its node is killed.
+    /// Enough values to keep the split of `held` busy until its node is killed.
     private static let ballastCount = 400
     private static let ballast = String(repeating: "v", count: 50_000)
 
@@ -149,7 +149,7 @@ struct RollingUpgrade {
         cluster.leader(of: "shard1").flatMap { cluster.status($0)?.shard("shard1")?.keyMoves?.first { $0.shard == "held" } }
     }
 
-    /// Asks the preferred leader of the former shard. It answers `OK` once the keys have moved.
+    /// Sends `DECREE SPLIT` to the preferred leader of the source shard, which answers `OK` once the keys have moved.
     private func split(_ shard: String, from former: String) -> Reply? {
         try? RESPClient.ask(cluster.nodes[former == "shard1" ? 0 : 1].client, ["DECREE", "SPLIT", shard])
     }
@@ -159,7 +159,7 @@ struct RollingUpgrade {
         Set(nodes.flatMap { cluster.status($0)?.shards.filter(\.hasReplica).map { $0.featureLevel ?? 0 } ?? [0] })
     }
 
-    /// Writes until all replicas of a shard show their table's hash at one slot that is yet to come.
+    /// Writes until all replicas of each shard report a table hash for the same new slot, and expects the hashes to be equal.
     private func expectEqualTables(of shards: [String]) throws {
         let connection = try RESPClient(cluster.nodes[0].client, seconds: 20)
         for (shard, key) in Self.fillers.sorted(by: { $0.key < $1.key }) where shards.contains(shard) {

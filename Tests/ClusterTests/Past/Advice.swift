@@ -1,10 +1,10 @@
 import Foundation
 
-/// An operator who knows only what the program prints. Advice that loses data shows in the next comparison.
+/// Acts as an operator who follows only the program's printed advice. If that loses data, the next comparison shows it.
 struct Advice {
     let deployment: Deployment
 
-    /// Brings a node back that has started with an empty directory, and perhaps with an outdated file.
+    /// Brings back a node that started with an empty directory, and perhaps with an outdated cluster file.
     func follow(for node: Int) throws {
         let health = Health(deployment: deployment)
         try deployment.wait("\(deployment.name(node)) serves an empty cluster of its own") { health.service(of: node) != nil }

@@ -2,12 +2,12 @@ import DecreeProcesses
 import DecreeRESP
 import Foundation
 
-/// Machines as an operator has them: each node with a cluster file of its own, and the command line.
+/// A cluster as an operator sees it: each node has its own cluster file, and changes go through the command line.
 final class Deployment {
     let cluster: Cluster
     let journal = Journal()
     var layout: Layout
-    /// The users that `ACL SETUSER` has added. With the first one, `default` has got its password.
+    /// The users that `ACL SETUSER` added. Adding the first one also sets the password of `default`.
     var users: [String] = []
     /// The released program, until the upgrade.
     var oldProgram: String?
@@ -17,7 +17,7 @@ final class Deployment {
     private var pathCount = 0
 
     static let machineCount = 5
-    /// Peers reach each other through this host if they are distant.
+    /// The host of the delaying relays, through which distant peers reach each other.
     private static let relayHost = "127.0.0.2"
 
     /// The nodes of `readOnly` can't store a newer cluster file, like the systemd service.
@@ -27,7 +27,7 @@ final class Deployment {
         for node in cluster.nodes where isDistant {
             relays.append(try DelayRelay(from: SocketAddress(host: Self.relayHost, port: node.peer.port), to: node.peer, milliseconds: 30))
         }
-        // Permissions do not bind root. But no node replaces a file of which it can't keep a copy.
+        // Permissions do not apply to root. Block the backup copy instead, since a node does not replace a file that it can't copy.
         for node in readOnly {
             try FileManager.default.createDirectory(atPath: file(of: node) + ".former", withIntermediateDirectories: false)
         }
@@ -51,7 +51,7 @@ final class Deployment {
 
     // MARK: Nodes
 
-    /// The short log makes replicas catch up by snapshots.
+    /// Writes the cluster file. Its short log makes replicas catch up by snapshots.
     func writeFile(to path: String) throws {
         let nodes = cluster.nodes.prefix(layout.nodeCount).enumerated().map { index, node in
             if layout.removedNodes.contains(index) { return "  \(node.name): removed" }
@@ -63,7 +63,7 @@ final class Deployment {
         try lines.joined(separator: "\n").write(toFile: path, atomically: true, encoding: .utf8)
     }
 
-    /// Returns once the node answers or has ended.
+    /// Starts the node, and returns once it answers or has exited.
     func start(_ node: Int, options: [String] = []) throws {
         cluster.use(oldProgram, for: cluster.nodes[node])
         let command = cluster.command(cluster.nodes[node], configuration: file(of: node)) + options
@@ -71,7 +71,7 @@ final class Deployment {
         try wait("\(name(node)) does not start") { hasEnded(node) || ask(node, "PING") != nil }
     }
 
-    /// Starts nodes with the operator's present file.
+    /// Starts nodes with the operator's current cluster file.
     func install(_ nodes: [Int]) throws {
         for node in nodes {
             try writeFile(to: file(of: node))
@@ -89,7 +89,7 @@ final class Deployment {
         cluster.kill(nodes.map { cluster.nodes[$0] })
     }
 
-    /// Returns the directory's new path.
+    /// Moves the node's directory away, and returns its new path.
     @discardableResult func takeDisk(of node: Int) throws -> String {
         let path = newPath("\(name(node))-disk")
         try FileManager.default.moveItem(atPath: data(of: node), toPath: path)
@@ -109,7 +109,7 @@ final class Deployment {
 
     static let withPassword = ["env", "DECREE_PASSWORD=\(Journal.password)"]
 
-    /// Each command and its output go into `operator.log`.
+    /// Runs `decree`, and logs the command and its output to `operator.log`.
     func attempt(_ words: [String]) throws -> (succeeds: Bool, output: String) {
         let (ending, output) = try Program.run(Self.withPassword + [oldProgram ?? DecreeExecutable.path] + words, seconds: 300)
         note("$ decree \(words.joined(separator: " "))\n\(output)\(ending)")

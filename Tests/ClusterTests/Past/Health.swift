@@ -1,6 +1,6 @@
 import DecreeRESP
 
-/// Holds what the nodes say of their health against what clients get.
+/// Compares the health that the nodes report with the service that clients get.
 struct Health {
     enum Service { case everyKey, someKeys, noKey }
 
@@ -9,7 +9,7 @@ struct Health {
     /// One key for each prefix. They exist from the beginning.
     static let probes = Layout.prefixes.map { $0 + ":probe" }
 
-    /// Nil if the node takes a probe for absent.
+    /// How many of the probe keys the node serves. Nil if it wrongly reports one as absent.
     func service(of node: Int) -> Service? {
         let layout = deployment.layout
         let replies = layout.serving.map { deployment.ask(node, "GET", Self.probes[layout.shards[$0].keys.lowerBound], seconds: 2) }
@@ -18,7 +18,7 @@ struct Health {
         return count == replies.count ? .everyKey : count == 0 ? .noKey : .someKeys
     }
 
-    /// A node that serves every key is ready, and one that serves none is not. Both take a moment to settle.
+    /// Expects a node that serves every key to be ready, and one that serves none not to be. Waits for both to settle.
     func expect(_ wanted: Service?, at nodes: [Int]) throws {
         for node in nodes {
             var seen = ""
@@ -31,7 +31,7 @@ struct Health {
         }
     }
 
-    /// All nodes serve, and `decree status --check` finds nothing to do.
+    /// Expects that all nodes serve, and that `decree status --check` passes.
     func expectGreen() throws {
         try expect(.everyKey, at: deployment.up)
         var status = (succeeds: false, output: "")

@@ -3,7 +3,7 @@ import DecreeRESP
 import DecreeRandomness
 import Foundation
 
-/// What happens to a cluster over the years, under writes. Each step ends with a healthy cluster.
+/// A random sequence of operational changes and faults, applied to a cluster under writes. Each step ends with a healthy cluster.
 struct History {
     enum Step: CaseIterable {
         case grow, loseDisk, move, split, splitWithoutNode, merge, retireNode, changeUsers, fillLog, powerCut, upgrade
@@ -25,7 +25,7 @@ struct History {
         Step.allCases.flatMap { repeatElement($0, count: weight(of: $0)) }.randomElement(using: &random) ?? .fillLog
     }
 
-    /// It is 0 for a step that is not possible now, or that would only show a fault of the last release.
+    /// How likely the step is to be drawn. 0 if it is not possible now, or would only hit a bug of the last release.
     private func weight(of step: Step) -> Int {
         let (isAlone, isOld) = (layout.nodes.count == 1, deployment.oldProgram != nil)
         return switch step {
@@ -130,7 +130,7 @@ struct History {
         try deployment.wait("a node does not know \(user)") { deployment.up.allSatisfy { deployment.ask($0, "AUTH", user, user) == .ok } }
     }
 
-    /// Afterwards no log reaches back to its beginning.
+    /// Writes enough to make every shard compact its log.
     private func fillLog(at node: Int) throws {
         let connection = try RESPClient(deployment.cluster.nodes[node].client, seconds: 60)
         let writes = layout.serving.map { Array(repeating: ["SET", Health.probes[layout.shards[$0].keys.lowerBound], "1"], count: 2500) }

@@ -4,9 +4,9 @@ import DecreeRandomness
 import Foundation
 import Synchronization
 
-/// Clients that write all the time, and what they were told. Each transaction leaves keys of its own, so the keys show which ones have happened.
+/// Clients that write continuously and record the outcomes. Each transaction writes its own keys, so the keys show which ones committed.
 final class Journal: Sendable {
-    /// A string, a hash and a mark, often in different shards. It deletes the mark of its client's last acknowledged write.
+    /// A transaction that sets a string, a hash and a mark, often in different shards, and deletes its client's last acknowledged mark.
     private struct Write {
         let value: String
         let string: String
@@ -22,13 +22,13 @@ final class Journal: Sendable {
         case acknowledged(at: Date)
     }
 
-    /// What a rescue has promised.
+    /// The times that bound which writes a rescue must, and must not, recover.
     struct Promise {
         var hasAllBefore = Date.distantFuture
         var hasNoneAfter = Date.distantFuture
     }
 
-    /// A user without a password takes this one too.
+    /// A user without a password accepts this one too.
     static let password = "secret"
 
     private let writes = Mutex<[Write]>([])
@@ -36,7 +36,7 @@ final class Journal: Sendable {
     private let clients = Mutex<[Worker]>([])
     private let isStopped = Atomic(false)
 
-    /// No client connects to another node after this returns.
+    /// Sets the nodes that clients use. No client connects to any other after this returns.
     func use(_ nodes: [SocketAddress]) { addresses.withLock { $0 = nodes } }
 
     func start(seed: UInt64) {
@@ -60,7 +60,7 @@ final class Journal: Sendable {
         var random = random
         var last = (prefix: Layout.prefixes[0], mark: "a:none")
         while !isStopped.load(ordering: .relaxed) {
-            // At full speed the clients would take the processors from the tools.
+            // At full speed the clients would starve the tools of CPU time.
             pause(milliseconds: 60)
             var connection: RESPClient?
             addresses.withLock { connection = $0.randomElement(using: &random).flatMap { try? RESPClient($0, seconds: 10) } }
@@ -88,7 +88,7 @@ final class Journal: Sendable {
         }
     }
 
-    /// Compares a server's keys with the writes, while the clients are stopped. From then on exactly the writes that it has count as acknowledged.
+    /// Compares a server's keys with the writes, while the clients are stopped. Afterwards only the writes found count as acknowledged.
     func compare(with address: SocketAddress, _ promise: Promise = Promise()) throws {
         var found: [String: String]?
         _ = Deadline(60).wait {

@@ -3,7 +3,7 @@ import DecreeRESP
 import DecreeRandomness
 import Foundation
 
-/// Gets a cluster's data back in one of the manual's ways, and compares it with what was acknowledged. The clients are stopped afterwards.
+/// Recovers a cluster's data in one of the documented ways, and compares it with what was acknowledged. Leaves the clients stopped.
 final class Rescue {
     enum Way: CaseIterable { case backup, instant, fromNodes, recover, export }
 
@@ -18,7 +18,7 @@ final class Rescue {
     private var journal: Journal { deployment.journal }
     private var health: Health { Health(deployment: deployment) }
 
-    /// A follower starts here, so that it has to keep up with the history.
+    /// For `.instant`, starts the continuous backup now, so that it has to keep up with the whole history.
     init(_ way: Way, _ deployment: Deployment, seed: UInt64) throws {
         self.way = way
         self.deployment = deployment
@@ -34,7 +34,7 @@ final class Rescue {
 
     private func anyNode() -> Int { deployment.up[random.number(below: deployment.up.count)] }
 
-    /// Makes the present moment the one to which the cluster will go back.
+    /// Records the current time as the one to which the cluster will be restored.
     func markInstant() throws {
         guard way == .instant else { return }
         try awaitFollower()
@@ -64,7 +64,7 @@ final class Rescue {
         return Journal.Promise(hasAllBefore: began, hasNoneAfter: Date())
     }
 
-    /// The restore reads a copy that was taken while the follower wrote.
+    /// Restores to the marked time, from a copy taken while the continuous backup was writing.
     private func goBack() throws {
         guard let instant else { throw HarnessFailure(description: "no instant is marked") }
         try awaitFollower()
@@ -73,11 +73,11 @@ final class Rescue {
         follower?.killAndWait()
         deployment.users = instant.users
         let until = ["--until", "\(instant.time.timeIntervalSince1970 + 0.001)"]
-        // A transaction that is under way at the instant takes the entries before its last prepare along.
+        // A transaction in flight at that time also brings in the entries up to its last prepare.
         try restore(["--from", copy] + until, Journal.Promise(hasAllBefore: instant.time, hasNoneAfter: instant.time + 10))
     }
 
-    /// One node misses the last writes, and another one is lost. So each shard has a bare majority at worst.
+    /// Restores from nodes' directories. One node misses the last writes and another is lost, so each shard has at least a bare majority.
     private func restoreFromNodes() throws {
         let nodes = layout.nodes.shuffled(using: &random)
         deployment.kill([nodes[0]])
@@ -119,7 +119,7 @@ final class Rescue {
         try deployment.apply()
         try health.expectGreen()
         let lost = layout.nodes.filter { $0 != last }
-        // A replica that has answered a READONLY read with this write has all before it.
+        // Once a replica returns a later write to a READONLY read, it has every write from before this time.
         let seen = Date()
         try awaitWritesInTables(of: last)
         deployment.kill(lost)
@@ -151,7 +151,7 @@ final class Rescue {
     private func awaitWritesInTables(of node: Int) throws {
         let connection = try RESPClient(deployment.cluster.nodes[node].client, seconds: 20)
         _ = try connection.lastReplies([[["AUTH", "default", Journal.password], ["READONLY"]]])
-        // The second round is behind all parts of the transactions that were under way during the first.
+        // The second round comes after all parts of the transactions that were in flight during the first.
         for value in ["\(random.next())", "\(random.next())"] {
             for key in Health.probes {
                 try deployment.wait("\(key) can't be written") { deployment.ask(node, "SET", key, value) == .ok }
@@ -160,7 +160,7 @@ final class Rescue {
         }
     }
 
-    /// Redis loads the export, where it is installed. The backup behind it is restored too, and has to have the same writes.
+    /// Exports a backup and loads it into Redis, if installed. The backup is restored too, and must have the same writes.
     private func export() throws {
         var promise = try backUp()
         journal.stop()

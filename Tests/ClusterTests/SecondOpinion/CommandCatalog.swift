@@ -1,7 +1,7 @@
 import DecreeRandomness
 import Foundation
 
-/// The keys that have the templates' names between these two texts.
+/// A set of keys: the key names in the templates, each between this prefix and suffix.
 struct KeyFamily: Sendable {
     let prefix: String
     var suffix = ""
@@ -11,7 +11,7 @@ struct KeyFamily: Sendable {
 
 /// The templates of Tests/SecondOpinion/commands.txt, from which random commands are drawn. That file explains its notation.
 struct CommandCatalog: Sendable {
-    /// Where a command may be sent, and what may differ between two right replies to it.
+    /// Where a command may be sent, and what may differ between two correct replies to it.
     enum Trait: String, Sendable {
         /// Never in a transaction or a script.
         case plain
@@ -25,11 +25,11 @@ struct CommandCatalog: Sendable {
         case pairs
         /// The reply is a cursor and items.
         case page
-        /// The reply is a time in this unit, and depends on when the server got a command.
+        /// The reply is a time in this unit, and depends on when the server received a command.
         case seconds, milliseconds
         /// The third part of each item is an idle time.
         case idle
-        /// The items describe consumer groups. Redis 7.2 has changed how their consumers and their lag are counted.
+        /// The items describe consumer groups. Redis 7.2 changed how their consumers and their lag are counted.
         case groups
         /// The last digits of numbers may differ, and so may the sign of 0.
         case decimal
@@ -44,7 +44,7 @@ struct CommandCatalog: Sendable {
         let description: String
     }
 
-    /// An alternative with a weight is there several times. So is a template.
+    /// Weights are implemented by repetition: an alternative or a template with weight n appears n times.
     private var rules: [String: [[String]]] = [:]
     private var templates: [Command] = []
     private var finalReads: [String: [Command]] = [:]
@@ -72,7 +72,7 @@ struct CommandCatalog: Sendable {
         }
     }
 
-    /// The commands that read everything of a key.
+    /// The commands that read a key's entire contents.
     func reads(of key: String, type: String) -> [Command] {
         (finalReads["all", default: []] + finalReads[type, default: []]).map { template in
             Command(words: template.words.map { $0 == "@" ? key : $0 }, traits: template.traits)

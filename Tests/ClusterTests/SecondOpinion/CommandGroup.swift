@@ -1,14 +1,14 @@
 import DecreeRESP
 import DecreeRandomness
 
-/// Commands that a server carries out at one moment: a single one, a transaction, or a script.
+/// Commands that a server runs atomically: a single command, a transaction, or a script.
 struct CommandGroup: Sendable {
     enum Form: String, CaseIterable, Sendable {
         case plain
         case transaction = "MULTI"
-        /// The script goes on after an error.
+        /// The script continues after an error.
         case protectedScript = "redis.pcall"
-        /// The script ends at the first error, and what it has written stays.
+        /// The script stops at the first error, and its earlier writes stay.
         case script = "redis.call"
     }
 
@@ -30,7 +30,7 @@ struct CommandGroup: Sendable {
         let unfit: Set<CommandCatalog.Trait> = form == .plain ? [] : form == .transaction ? [.plain] : [.plain, .unscripted]
         let count = form == .plain ? 1 : 1 + random.number(below: 5)
         var commands: [CommandCatalog.Command] = []
-        // A later command could come before or after the expiry.
+        // End the group after a command that expires a key, since a later one would race with the expiry.
         while commands.count < count, commands.last?.traits.contains(.expires) != true {
             commands.append(catalog.draw(family, without: unfit.union(excluded), &random))
         }
@@ -44,7 +44,7 @@ struct CommandGroup: Sendable {
     /// The key that expires a moment after the group.
     var expiringKey: String? { commands.last.flatMap { $0.traits.contains(.expires) ? $0.words[1] : nil } }
 
-    /// The reply to the last request holds those of all commands.
+    /// The requests that run the group. The reply to the last one holds the replies of all commands.
     var requests: [[String]] {
         switch form {
         case .plain: return commands.map(\.words)
@@ -64,7 +64,7 @@ struct CommandGroup: Sendable {
         }
     }
 
-    /// The first command to which two servers have given replies that can't both be right.
+    /// The first command to which the two servers gave replies that can't both be correct.
     func difference(_ one: Reply, _ other: Reply) -> (command: CommandCatalog.Command?, one: Reply, other: Reply)? {
         if form == .plain { return ReplyComparison(commands[0].traits).agree(one, other) ? nil : (commands[0], one, other) }
         switch (one, other) {

@@ -5,8 +5,8 @@ import DecreeRandomness
 /// Sends the same random commands to Decree and to Redis, and compares the replies. It has keys of its own, so both servers get each key's
 /// commands in the same order.
 ///
-/// Its keys form families, and boundaries of shards run through them. If the outcome of a command is unknown, the client gives that family up and takes
-/// new keys. A command that Decree has refused does not go to Redis.
+/// Its keys form families, which span shard boundaries. If a command's outcome is unknown, the client abandons that family and uses new
+/// keys. A command that Decree refused is not sent to Redis.
 final class ComparingClient {
     struct Totals: Sendable {
         var compared = 0
@@ -28,7 +28,7 @@ final class ComparingClient {
     private var family = 0
     private var database = 0
     private var connectionCount = 0
-    /// For each key, what has been done to it, in all databases.
+    /// The commands sent for each key, in all databases.
     private var history: [String: [String]] = [:]
 
     /// The first letters of keys.
@@ -62,7 +62,7 @@ final class ComparingClient {
         }
     }
 
-    /// Compares which keys there are, and all that they hold. The cluster has to be at rest.
+    /// Compares the two servers' keys and their contents. The cluster must be idle.
     func compareContents() throws {
         for database in Self.databases + [Self.otherDatabase] {
             try select(database)
@@ -72,7 +72,7 @@ final class ComparingClient {
                 report("only \(ours.contains(key) ? "Decree" : "Redis") has \(key)", keys: [key])
             }
             for key in ours.intersection(theirs).sorted() {
-                // The bytes of an estimate include a cached count, which either server may or may not have.
+                // A HyperLogLog's bytes include a cached count, which either server may or may not have.
                 let type = try key.contains(":estimate") ? "estimate" : redis.ask(["TYPE", key]).text ?? ""
                 for read in catalog.reads(of: key, type: type) {
                     _ = try agree(CommandGroup(read, of: KeyFamily(prefix: key)), try askDecree(read.words))
@@ -82,7 +82,7 @@ final class ComparingClient {
         }
     }
 
-    /// Returns false if the two servers may hold different things in the family from now on.
+    /// Runs the groups on both servers and compares the replies. Returns false if the family's contents may differ from now on.
     private func compare(_ groups: [CommandGroup]) throws -> Bool {
         try connect()
         guard let replies = try? decree?.lastReplies(groups.map(\.requests)) else {
@@ -140,14 +140,14 @@ final class ComparingClient {
         return found
     }
 
-    /// A new connection selects the database, and goes to the next node.
+    /// Selects the database. For Decree that happens on a new connection, to the next node.
     private func select(_ database: Int) throws {
         self.database = database
         decree = nil
         _ = try redis.ask(["SELECT", "\(database)"])
     }
 
-    /// Asks until a node answers. Only for reads.
+    /// Retries until a node answers. Only for reads.
     private func askDecree(_ words: [String]) throws -> Reply {
         let deadline = Deadline(60)
         while !deadline.isPast {

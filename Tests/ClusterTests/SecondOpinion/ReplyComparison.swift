@@ -1,10 +1,10 @@
 import DecreeRESP
 
-/// Decides whether two replies to one command say the same. They have to be equal, except for what the command's traits leave open.
+/// Decides whether two replies to one command are equivalent: equal, except for the differences that the command's traits allow.
 struct ReplyComparison {
     private let traits: Set<CommandCatalog.Trait>
 
-    /// How much later than Decree the other server may get a command.
+    /// How much later than Decree the other server may receive a command.
     private static let delaySecondsMax: Int64 = 60
 
     init(_ traits: Set<CommandCatalog.Trait>) {

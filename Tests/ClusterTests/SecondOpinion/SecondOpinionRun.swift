@@ -4,7 +4,7 @@ import DecreeRandomness
 import Synchronization
 import Testing
 
-/// One run of the second opinion: clients compare Decree with Redis while shards are split and nodes start again.
+/// One run of the differential test: clients compare Decree with Redis while shards are split and nodes restart.
 final class SecondOpinionRun: Sendable {
     private enum Event: CaseIterable {
         case split, kill, stop
@@ -16,7 +16,7 @@ final class SecondOpinionRun: Sendable {
     private let isStopping = Atomic(false)
     private let totals = Mutex<[ComparingClient.Totals]>([])
 
-    /// The shards at first, and after each split. The second split divides the shard that the first has made. Boundaries run
+    /// The initial shards, and the shards after each split. The second split divides the shard that the first one made. Boundaries run
     /// between a family's two lists, sets, sorted sets or strings. Two families lie in one shard until a split divides them.
     static let layouts: [String] = [
         #"  third: { keys: "b:e1.." }"#,
@@ -109,7 +109,7 @@ final class SecondOpinionRun: Sendable {
         print(
             "second opinion, seed \(seed): \(compared) commands and \(keys) final keys compared; \(refused) refusals, "
                 + "\(sum(\.abandonedFamilies)) families given up")
-        // Refusals and unknown outcomes must not leave the run without a meaning.
+        // Fail if refusals and unknown outcomes left too little to compare.
         cluster.expect(refused * 20 < compared && keys >= 100, "DECREE_SEED=\(seed): too little was compared")
         cluster.expect(cluster.crashLines().isEmpty, "DECREE_SEED=\(seed): \(cluster.crashLines())")
         cluster.expectNoTableHasDiffered()
