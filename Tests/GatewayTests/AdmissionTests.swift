@@ -5,7 +5,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-/// Pipelines wait before a shard's queues are full.
+/// Admission control: pipelines are paused before a shard's queues fill up.
 @Suite struct AdmissionTests {
     private let first: TestClient
     private var service: ScriptedService { first.service }

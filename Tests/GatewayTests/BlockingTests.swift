@@ -7,7 +7,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-/// Commands that wait until there is something to take.
+/// Blocking commands, such as `BLPOP`.
 @Suite struct BlockingTests {
     private func operation(_ request: ServiceRequest?) -> (any DataOperation)? {
         if case .command(let command)? = request { command.operation } else { nil }
@@ -23,7 +23,7 @@ import Testing
         let command = try Command(request: ["BLPOP", "q", "r", "0"].map { Array($0.utf8) })
         let pop = try #require(command.operation)
         let sequence: [any DataOperation] = [wait, pop, wait, pop]
-        // Not yet; then somebody else is faster; then it has its turn.
+        // The list is empty; then another client pops first; then this client gets an element.
         client.service.replies = [.outcome(.integer(0)), .outcome(.integer(1)), .outcome(.items([])), .outcome(.integer(1))]
         for expected in sequence {
             client.service.answer()
@@ -87,7 +87,7 @@ import Testing
         #expect(try other.ask("CLIENT", "UNBLOCK", String(id)) == ":0\r\n")
     }
 
-    /// The time is over while the element is being taken: it is the client's.
+    /// If the timeout expires while the pop is in flight, the client still gets the element.
     @Test func whatIsBeingTakenWhenTheTimeEndsIsAnswered() throws {
         let client = try TestClient()
         _ = try client.ask("RPUSH", "q", "job")

@@ -8,7 +8,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-/// What clients are told of changed keys.
+/// Keyspace notifications, and the invalidations of `CLIENT TRACKING`.
 @Suite struct ChangeTests {
     private func change(_ key: String, _ events: KeyEvent...) -> KeyChanges {
         KeyChanges([KeyChange(key: Array(key.utf8), events: events)])
@@ -114,7 +114,7 @@ import Testing
         #expect(!client.service.reportsChanges)
     }
 
-    /// The reply may have the old value. Told before it, the client would keep that for ever.
+    /// The reply may have the old value. With an invalidation only before the reply, the client would cache that value forever.
     @Test(arguments: [false, true]) func aChangeDuringTheReadIsToldAfterTheReply(isBroadcast: Bool) throws {
         let client = try isBroadcast ? tracker("BCAST") : tracker()
         client.service.answersAtOnce = false

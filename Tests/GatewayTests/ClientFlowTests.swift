@@ -1,11 +1,11 @@
 import DecreeGateway
 import Testing
 
-/// When a client's requests are taken, and when its connection is read from and closed.
+/// Flow control: when a client's requests are processed, and when its connection is read from or closed.
 @Suite struct ClientFlowTests {
     private var flow = ClientFlowControl(unansweredCommandsMax: 2, pausedInputBytesMax: 100)
 
-    /// Nil where the next request may be taken.
+    /// The reason to pause, or nil if the next request may be processed.
     private mutating func pause(owedReplies: Int = 0) -> ClientFlowControl.PauseReason? {
         let reason = flow.reasonToPause(awaitsEarlierCommands: false, owedReplies: owedReplies)
         flow.setPauseReason(reason ?? .awaitingInput)

@@ -26,7 +26,7 @@ struct ClientLimitTests {
 
     private static let refusal = "-ERR max number of clients reached\r\n"
 
-    /// The one client of a node that has one reserved connection besides.
+    /// The only client of a node that allows one client and one reserved connection.
     private func onlyClient() throws -> TestClient {
         var limits = GatewayLimits()
         limits.clientsMax = 1

@@ -7,7 +7,7 @@ import NIOEmbedded
 import Testing
 
 @Suite("A node for clients of Redis Cluster") struct ClusterModeTests {
-    /// Node n has the port 7000 + n. The client is at the first.
+    /// Node n has the port 7000 + n. The client is connected to node 1.
     private let cluster: ClusterDescription
     private let client: TestClient
 

@@ -1,6 +1,6 @@
 import Testing
 
-/// In their order, on one connection. The replies are Redis's.
+/// Commands that run in order on one connection, with the replies that Redis gives.
 private let exchanges: [Exchange] = [
     Exchange("HSET h a 1 b 2 c xyz", ":3\r\n"),
     Exchange("HSET h a 5 d 4", ":1\r\n"),
@@ -403,7 +403,7 @@ private let exchanges: [Exchange] = [
         }
     }
 
-    /// A client that spreads keys over servers asks this for commands that it does not know.
+    /// A client that shards keys across servers uses `COMMAND GETKEYS` for commands that it does not know.
     @Test(arguments: [
         ("SET a b", "*1\r\n$1\r\na\r\n"), ("SORT a STORE b", "*2\r\n$1\r\na\r\n$1\r\nb\r\n"),
         ("XREAD COUNT 1 STREAMS a b 0 0", "*2\r\n$1\r\na\r\n$1\r\nb\r\n"), ("EVAL x 1 a b", "*1\r\n$1\r\na\r\n"),
@@ -421,7 +421,7 @@ private let exchanges: [Exchange] = [
         _ = try client.ask("XGROUP", "CREATE", "x", "g", "0")
         _ = try client.ask("XREADGROUP", "GROUP", "g", "ada", "COUNT", "2", "STREAMS", "x", ">")
         _ = try client.ask("XREADGROUP", "GROUP", "g", "bob", "STREAMS", "x", ">")
-        // Without lengths and counts. The log has no time yet.
+        // The reply without its RESP length and count lines. The times are 0, since the log has no clock time yet.
         func described(_ options: String...) throws -> String {
             try client.send(request((["XINFO", "STREAM", "x", "FULL"] + options).map { Array($0.utf8) }))
             let lines = try client.received().split(separator: "\r\n").filter { !"*$".contains($0.first ?? "*") }

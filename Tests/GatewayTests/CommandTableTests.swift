@@ -57,7 +57,7 @@ private indirect enum Value: Hashable {
     var integer: Int { if case .integer(let integer) = self { integer } else { 0 } }
 }
 
-/// Valkey's and newer Redis's commands, and our own.
+/// Commands that Redis 7's description lacks: Valkey's, newer Redis's, and our own.
 private let beyondRedis: Set = [
     "sentinel", "waitaof", "decree", "delifeq", "hgetdel", "hexpire", "hpexpire", "hexpireat", "hpexpireat", "httl", "hpttl", "hexpiretime",
     "hpexpiretime",

@@ -12,7 +12,7 @@ private func parsedWrite(_ words: [Bytes], in database: Database = .first) -> (a
 }
 
 @Suite struct CommandTextTests {
-    /// What the fuzzer's grammar lacks.
+    /// Writes that the fuzzer's grammar lacks.
     private let further = [
         "FLUSHALL", "FLUSHDB", "HSETNX h f v", "LPUSHX l a", "EXPIRE k 5 XX LT", "XGROUP CREATE x g $ MKSTREAM", "ZDIFFSTORE d 2 a b",
         "ZRANGESTORE d z + (a BYLEX REV LIMIT 1 2", "BITFIELD k OVERFLOW SAT SET u8 0 1 OVERFLOW WRAP INCRBY u8 0 1",
@@ -39,7 +39,7 @@ private func parsedWrite(_ words: [Bytes], in database: Database = .first) -> (a
             try check(wordsOf("RESTORE k \(time)") + [payload] + wordsOf(options), in: .first)
         }
         let all = Set(Catalog.variants.filter { $0 is any WriteOperation }.map { "\(type(of: $0))" })
-        // No log has the first, and no request becomes the second.
+        // `GeoSearchStore` never enters a log, and no request parses to `PutRow`.
         #expect(all.subtracting(seen) == ["GeoSearchStore", "PutRow"])
     }
 

@@ -7,7 +7,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// As Redis 7 answers.
+/// Geospatial and HyperLogLog commands. The expected replies are Redis 7's.
 @Suite struct ComputedCommandTests {
     private static let sicily = "redis.call('GEOADD', 'g', 13.361389, 38.115556, 'Palermo', 15.087269, 37.502669, 'Catania') "
 
@@ -42,7 +42,7 @@ import Testing
         #expect(try ScriptShard().evaluate(Self.sicily + script).reply == reply)
     }
 
-    /// Over the date line, and where the map is narrow.
+    /// Searches across the date line and near the poles.
     @Test func whatIsNearIsFoundEverywhere() throws {
         for (longitude, latitude) in [(179.99, 10.0), (-179.99, -70.0), (0.0, 0.0), (90.0, 84.9), (-90.0, -84.9)] {
             let around = [(0.05, 0.0), (-0.05, 0.0), (0.0, 0.05), (0.0, -0.05)].enumerated().map { place, step in
@@ -74,7 +74,7 @@ import Testing
             "*2\r\n:4\r\n:4\r\n"
         ),
         ("return redis.pcall('PFADD', 'text', 'a')", "-WRONGTYPE Key is not a valid HyperLogLog string value.\r\n"),
-        // Values that no elements lead to. Whoever counts them must not end the node.
+        // Register values that no elements can produce. Counting them must not crash the node.
         (
             "redis.call('SET', 'p', 'HYLL' .. string.rep('\\0', 12) .. string.rep('\\255', 12288)) return redis.call('PFCOUNT', 'p') > 0",
             ":1\r\n"
@@ -84,7 +84,7 @@ import Testing
                 + "return redis.call('PFCOUNT', 'p') > 0",
             ":1\r\n"
         ),
-        // A value that Redis has written, in its sparse form.
+        // A value that Redis wrote, in its sparse form.
         ("redis.call('SET', 'p', 'HYLL\\1\\0\\0\\0\\0\\0\\0\\0\\0\\0\\0\\128\\127\\255') return redis.call('PFCOUNT', 'p')", ":0\r\n"),
     ])
     func estimatesAnswerAsInRedis(script: String, reply: String) throws {
@@ -145,7 +145,7 @@ import Testing
         #expect(client.service.requests.map { if case .command(.mutation(.procedure)) = $0 { true } else { false } } == [keyCount > 8])
     }
 
-    /// The dense form is changed in place.
+    /// A dense HyperLogLog is updated in place.
     @Test func addingToADenseHyperLogLogGivesWhatOneAdditionDoes() throws {
         let client = try TestClient()
         let elements = (0..<4000).map { "e\($0)" }
@@ -199,7 +199,7 @@ import Testing
 
     @Test func aCommandOfItsOwnBecomesAProcedure() throws {
         let client = try TestClient()
-        // The group is not known to have the operation.
+        // At this feature level, the group may lack the operation.
         client.service.knownLevel = 0
         try client.send(request(["PFMERGE", "a1", "a2"]))
         let words = ["PFMERGE", "a1", "a2"].map { Array($0.utf8) }

@@ -8,7 +8,7 @@ import Testing
     private static let ok = "+OK\r\n"
     private static let null = "$-1\r\n"
 
-    /// In their order, on one connection.
+    /// Sends the commands in order on one connection, and checks each reply.
     private func check(_ exchanges: [(command: String, reply: String)]) throws {
         let client = try TestClient()
         for (command, reply) in exchanges {
@@ -35,7 +35,7 @@ import Testing
         ])
     }
 
-    /// Replies name keys as the client does.
+    /// Replies show key names as the client wrote them, without the database's suffix.
     @Test func collectionsKnowTheirDatabase() throws {
         try check([
             ("SELECT 3", Self.ok), ("RPUSH l 1 2 3", ":3\r\n"), ("LMPOP 2 none l LEFT", "*2\r\n$1\r\nl\r\n*1\r\n$1\r\n1\r\n"),

@@ -17,7 +17,7 @@ import Testing
             let first = sender?.send(short)
             _ = sender?.send(long)
             channel.write(short, promise: nil)
-            // The socket has room again before the channel has sent what it holds.
+            // Drain the socket, so that it has free space before the channel has flushed its queue.
             var bytes = [UInt8](repeating: 0, count: 1 << 16)
             while recv(client, &bytes, 1 << 16, Int32(MSG_DONTWAIT)) > 0 {}
             let behindQueue = sender?.send(short)

@@ -7,7 +7,7 @@ import DecreeShardState
 import DecreeSharding
 import Testing
 
-/// What a Redis 7 has dumped: text, numbers of one, two and four bytes, and compressed text.
+/// Strings that Redis 7 dumped: text, numbers of one, two and four bytes, and compressed text.
 private let dumped: [(payload: String, value: String)] = [
     ("000568656c6c6f0a006372df766534200a", "hello"),
     ("00c0f90a005e26d130d7a242ab", "-7"),
@@ -20,8 +20,8 @@ private let dumped: [(payload: String, value: String)] = [
     ),
 ]
 
-/// Collections, as Redis 7 has dumped them in each of its forms; the last four are put together by its rules, the first two of them as up to
-/// Redis 6, and the others as since 7.4. And what a command then answers.
+/// Collections that Redis 7 dumped, in each of its encodings, each with a command and its expected reply. The last four are constructed by
+/// Redis's rules: two in the format of Redis 6 and earlier, and two in that of 7.4 and later.
 private let dumpedCollections: [(payload: String, command: [String], reply: String)] = [
     ("1013130000000400816602817602816e02dc1802ff0a002a3bdfadb43dbff4", ["HMGET", "a", "f", "n"], "*2\r\n$1\r\nv\r\n$5\r\n-1000\r\n"),
     ("0402016ec1e803016601760a00e00cfc6b09b90caa", ["HMGET", "a", "f", "n"], "*2\r\n$1\r\nv\r\n$4\r\n1000\r\n"),
@@ -86,7 +86,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
             #expect(try restore(client, "a", "0", bytes(hexadecimal: payload), "REPLACE") == "+OK\r\n", "\(payload)")
             try client.send(request(command.map { Array($0.utf8) }))
             #expect(try client.received() == reply, "\(payload)")
-            // What is dumped here says the same.
+            // A round trip through Decree's own DUMP gives the same reply.
             let own = try dump(client, "a")
             #expect(try restore(client, "a", "100", own, "REPLACE") == "+OK\r\n", "\(payload)")
             try client.send(request(command.map { Array($0.utf8) }))
@@ -112,7 +112,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
         }
     }
 
-    /// An answer of another node that lacks numbers fails the command, and not the process.
+    /// If another node's answer lacks numbers, the command fails and the process does not crash.
     @Test func incompleteContentsAreNotDumped() throws {
         let client = try TestClient()
         func isDumped(_ kind: Collection.Kind, _ numbers: [Int64?], _ items: [[UInt8]?]) throws -> Bool {
@@ -125,7 +125,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
         #expect(try isDumped(.hash, [], [[1], [2]]))
     }
 
-    /// Whatever stands in a payload, it is refused with one line or gives a value that can be read.
+    /// Any corrupted payload is either refused with an error, or gives a value that can be read.
     @Test func damagedCollectionsAreRefused() throws {
         let client = try TestClient()
         var generator = SplitMix64(seed: 7)
@@ -168,7 +168,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
         #expect(client.service.requests.allSatisfy { if case .command(.query) = $0 { true } else { false } })
     }
 
-    /// Of Redis 8.8: a stream with a released entry and a producer. Of Valkey 9.1: a hash with a TTL.
+    /// From Redis 8.8: a stream with a released entry and a producer. From Valkey 9.1: a hash with a TTL.
     @Test func todaysPayloadsAreTaken() throws {
         let client = try TestClient()
         let stream =
@@ -183,12 +183,12 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
         #expect(try restore(client, "h", "0", [1]).hasPrefix("-BUSYKEY"))
     }
 
-    /// Redis writes a checksum of 0 where checksums are off, so that anything may stand before it.
+    /// Redis writes a checksum of 0 if checksums are off, so the payload before it can be anything.
     @Test func whatNoRedisWritesIsRefused() throws {
         var settings = ClusterSettings()
         settings.valueBytesMax = 100
         let client = try TestClient(settings: settings)
-        // Cut off, too long, a length of 2^63, compressed text that reaches back too far, no length, a list without its text, and a set without members.
+        // Truncated, too long, a length of 2^63, a back-reference too far, no length, a list without its text, a set without members.
         for text in [
             "00056865", "000168656c", "0081ffffffffffffffff", "00c3020520", "00c303052005", "00cf", "12010261", "0200",
         ] {
@@ -197,7 +197,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
         }
         let long = bytes(hexadecimal: dumped[4].payload)
         #expect(try restore(client, "a", "0", long) == "-ERR value of 300 bytes is over the limit of 100 (value-bytes)\r\n")
-        // A few bytes that stand for 2 GiB.
+        // A few bytes that decompress to 2 GiB.
         let bomb = bytes(hexadecimal: "00c3028080000000" + "0161" + "0a000000000000000000")
         #expect(try restore(client, "a", "0", bomb).hasPrefix("-ERR the payload becomes longer than a write may be"))
         _ = try (client.ask("MULTI"), client.ask("DEL", "a"), restore(client, "a", "0", bomb))

@@ -3,7 +3,7 @@ import DecreeShardState
 import NIOEmbedded
 import Testing
 
-/// As Redis 7 answers.
+/// Commands with the replies that Redis 7 gives.
 private let exchanges: [Exchange] = [
     Exchange("SET a 1 EX 100", "+OK\r\n"),
     Exchange("TTL a", ":100\r\n"),
@@ -121,7 +121,7 @@ private let exchanges: [Exchange] = [
         }
     }
 
-    /// A client may send all of it at once, as redis-py does.
+    /// A client may pipeline the whole transaction, as redis-py does.
     @Test func aTransactionWaitsForWhatItsWatchFinds() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false

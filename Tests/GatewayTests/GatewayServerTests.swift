@@ -152,7 +152,7 @@ import Testing
         try await eventLoop.flatSubmit { bound.value.stop() }.get()
     }
 
-    /// Reads the kernel's list in pieces, because the file does not report its length.
+    /// Reads `/proc/net/tcp` in chunks, because the file does not report its length.
     private func connections() -> [Substring] {
         let file = FileHandle(forReadingAtPath: "/proc/net/tcp")
         var bytes = Data()

@@ -3,7 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-/// Reads that need no request to the service obey the same rules as all others.
+/// Inline reads, which need no request to the service, obey the same rules as all other reads.
 @Suite struct ImmediateReadTests {
     private let client: TestClient
 

@@ -6,9 +6,9 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// The keys that are checked against a user's rights, which `COMMAND GETKEYS` returns, are the keys that the shards are asked for.
+/// The keys that ACLs check, which `COMMAND GETKEYS` returns, must be the keys that the command accesses.
 @Suite struct KeyPositionTests {
-    /// Commands that numbers alone do not make, or whose options could hide a key. Keywords are in upper case.
+    /// Commands that need more than numbers as arguments, or whose options could hide a key. Keywords are in upper case.
     private static let examples: [String] = [
         "set a v IFEQ w GET EX 10", "getex a EX 10", "bitop AND a b c", "bitfield a SET u8 0 1", "copy a b DB 1 REPLACE", "move a 1",
         "lcs a b IDX MINMATCHLEN 1", "bitpos a 1", "setbit a 0 1", "linsert a BEFORE p e", "lmove a b LEFT RIGHT",
@@ -25,7 +25,7 @@ import Testing
         "fcall_ro f 2 a b c", "msetex 2 a 1 b 2 NX EX 1", "xdelex a IDS 1 1", "xackdel a g IDS 1 1",
     ]
 
-    /// The leader parses these; `aStoredSearchNamesItsDestination` has those whose keys can move. Channels are no keys.
+    /// Commands to skip: those that the leader parses, and those with channels. A separate test covers the searches that store a result.
     private static let others: Set<String> = [
         "georadius", "georadius_ro", "georadiusbymember", "georadiusbymember_ro", "geosearch", "geosearchstore", "pfadd", "pfcount",
         "pfmerge", "spublish", "ssubscribe", "sunsubscribe",
@@ -44,7 +44,7 @@ import Testing
         return Set(bulks(try client.received()))
     }
 
-    /// Nil if the request is refused.
+    /// The keys that the request accesses. Nil if it is refused.
     private func usedKeys(_ request: [UInt8]) throws -> Set<String>? {
         var keys: [[UInt8]]?
         client.service.answersAtOnce = false
@@ -63,7 +63,7 @@ import Testing
         return keys.map { Set($0.map { String(decoding: Database.name(of: $0), as: UTF8.self) }) }
     }
 
-    /// False if the request is refused.
+    /// Expects the checked keys to equal the accessed keys. Returns false if the request is refused.
     private func compare(_ words: [String]) throws -> Bool {
         guard let used = try usedKeys(request(words)) else { return false }
         #expect(try checkedKeys(words) == used, "\(words)")
@@ -77,7 +77,7 @@ import Testing
             let start = name.split(separator: "|").map(String.init)
             let numbered = (0...6).map { count in start + (0..<count).map { String(11 + $0) } }
             guard try client.ask("COMMAND", "INFO", name).contains("begin_search") else { continue }
-            // A subcommand stands for itself, and `RESTORE` needs a dump.
+            // Skip containers, whose subcommands are listed separately, and `RESTORE`, which needs a dump.
             guard !["restore", "object", "memory", "xgroup", "xinfo"].contains(name) else { continue }
             let own = examples.map { $0.split(separator: " ").map(String.init) }.filter { $0.starts(with: start) }
             #expect(try (numbered + own).filter(compare).count > 0, "\(name) needs an example")
@@ -89,7 +89,7 @@ import Testing
             try usedKeys(request(["RESTORE", "b", "0"].map { Array($0.utf8) } + [dump])) == checkedKeys(["RESTORE", "b", "0", "dump"]))
     }
 
-    /// The gateway remembers the source of a script that it has passed on.
+    /// Caches a script by sending it with `EVAL`, and returns its hash.
     private func loadedScript() throws -> String {
         _ = try usedKeys(request("EVAL", "s", "0"))
         return String(decoding: SHA1.hexadecimal(Array("s".utf8)), as: UTF8.self)
@@ -106,7 +106,7 @@ import Testing
         }
     }
 
-    /// Any two operands are spelled like keywords of the command.
+    /// Replaces each pair of operands with words that are spelled like the command's keywords.
     @Test(arguments: examples) func operandsMayLookLikeKeywords(_ example: String) throws {
         let words = example.split(separator: " ").map(String.init)
         let keywords = Set(words.filter { $0.allSatisfy(\.isUppercase) }).sorted()

@@ -6,7 +6,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-/// Commands of a transaction that concern no keys, while the pipeline goes on behind `EXEC`.
+/// Keyless commands in a transaction, while the pipeline continues after `EXEC`.
 @Suite struct KeylessPartTests {
     private func replies(to commands: [String], inFlight: Int) throws -> String {
         let client = try TestClient()

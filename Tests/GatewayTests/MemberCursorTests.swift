@@ -16,7 +16,7 @@ import Testing
 
     private func hash(_ name: String) -> UInt64 { Checksum.of(Array(name.utf8)) }
 
-    /// `?` stands for the cursor.
+    /// Sends the requests with `cursor` in place of `?`, and returns the next cursor and the members.
     private func page(_ lines: String, at cursor: UInt64) throws -> (next: UInt64, names: [String]) {
         try client.send(lines.replacing("?", with: "\(cursor)").replacing(";", with: "\r\n") + "\r\n")
         let words = try client.received().split(separator: "\r\n").map(String.init)

@@ -30,7 +30,7 @@ import Testing
         #expect(try client.received() == Self.replies)
     }
 
-    /// Named by its error alone, since some of the byte strings are long.
+    /// Malformed input and its expected error. The test's description is only the error, since some inputs are long.
     struct Garbage: Sendable, CustomTestStringConvertible {
         let bytes: String
         let error: String

@@ -8,7 +8,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-/// From feature level 3 on, a pipeline of any mix goes to its shard at once.
+/// From feature level 3 on, a pipeline with any mix of commands goes to its shard without waiting for replies.
 @Suite struct PipelineOrderTests {
     private let client: TestClient
 

@@ -7,7 +7,7 @@ import NIOEmbedded
 import Testing
 
 @Suite struct PipelineTests {
-    /// Below feature level 3.
+    /// This is the behavior below feature level 3.
     @Test func neighboursOfAKindGoTogetherAndAChangeOfKindWaits() throws {
         let client = try TestClient()
         let service = client.service

@@ -5,7 +5,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// Requests of a transaction that change what its later requests mean.
+/// Requests in a transaction that change the meaning of its later requests.
 @Suite struct QueuedRequestTests {
     private func procedure(_ lines: [String]) -> Procedure {
         Procedure(

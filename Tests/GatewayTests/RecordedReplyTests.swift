@@ -1,6 +1,6 @@
 import Testing
 
-/// The replies are those of Redis 8.8, with spaces for their line ends.
+/// The expected replies are Redis 8.8's, with spaces in place of CRLF.
 @Suite struct RecordedReplyTests {
     private func expect(_ transcript: String) throws {
         let client = try TestClient()

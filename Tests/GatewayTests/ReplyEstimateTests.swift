@@ -2,7 +2,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-/// A new node expects replies as large as a value. That must not keep pipelines of small ones short.
+/// A new node assumes that replies are as large as the largest value. That must not limit pipelines with small replies.
 @Suite struct ReplyEstimateTests {
     @Test func blockedClientsLeaveRoomForAPipeline() throws {
         let client = try TestClient()

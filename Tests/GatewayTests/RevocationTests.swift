@@ -7,7 +7,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-/// Rights that are taken away while a connection uses them.
+/// Permissions that are revoked while a connection uses them.
 @Suite struct RevocationTests {
     private static let noKey: String = "-NOPERM No permissions to access a key\r\n"
     private let admin: TestClient
@@ -20,7 +20,7 @@ import Testing
         _ = (try admin.ask("AUTH", "admin", ""), try client.ask("HELLO", "3", "AUTH", "a", ""))
     }
 
-    /// Nil deletes the user.
+    /// Sets the user's ACL rules. Nil deletes the user.
     private func give(_ rules: String?, as name: String = "a") throws {
         admin.gateway.setUsers(try Users(text: "user admin on nopass ~* &* +@all\n" + (rules.map { "user \(name) \($0)" } ?? "")))
         admin.channel.embeddedEventLoop.run()
@@ -82,7 +82,7 @@ import Testing
         #expect(try client.received() == "")
         try give("on nopass ~mine +@all")
         #expect(try client.received() == Self.noKey)
-        // Its turn comes too late.
+        // The element becomes available after the refusal, and must not be popped.
         let count = client.service.requests.count
         client.service.replies = [.outcome(.integer(1))]
         client.service.answer()
@@ -150,7 +150,7 @@ import Testing
         #expect(try client.received().contains("secret"))
     }
 
-    /// The verdicts are those of Redis 7.
+    /// The expected results are those of Redis 7.
     @Test(arguments: [
         ("%R~p* %W~p* +@all", "INCR p1", true), ("%W~* %R~* ~other +@all", "INCR p1", true), ("%R~p* %W~p1 +@all", "INCR p1", false),
         ("%R~p* +@all (%W~p* +@all)", "INCR p1", false), ("(%R~p* %W~p* +incr)", "INCR p1", true),

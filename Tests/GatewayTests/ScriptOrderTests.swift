@@ -6,7 +6,7 @@ import DecreeRouting
 import DecreeShardState
 import Testing
 
-/// What a script sees of all keys and of its user's rights.
+/// What a script sees of the keyspace and of its user's permissions.
 @Suite struct ScriptViewTests {
     @Test(arguments: [
         ("redis.call('DEL', 'a') redis.call('SET', 'b', 1) return redis.call('KEYS', '*')", "*2\r\n$4\r\ntext\r\n$1\r\nb\r\n"),
@@ -94,7 +94,7 @@ import Testing
         #expect(client.service.waitingCount == 1)
     }
 
-    /// Below feature level 3.
+    /// This is the behavior below feature level 3.
     @Test func aTransactionThatOnlyReadsKeepsItsOrderWithWrites() throws {
         let client = try TestClient()
         (client.service.answersAtOnce, client.service.knownLevel) = (false, 2)

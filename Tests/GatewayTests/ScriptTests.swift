@@ -21,7 +21,7 @@ private let mathLibrary = """
     redis.register_function('Change', function(keys, arguments) return redis.call('SET', keys[1], arguments[1]) end)
     """
 
-/// Rows in memory, for procedures. It also has all keys that begin with `job`, but does not list them.
+/// In-memory rows for procedures. Every key that begins with `job` also exists, but is not listed.
 private final class RowsInMemory: RowsView {
     let table: [[UInt8]: FoundRow]
 
@@ -50,7 +50,7 @@ private final class RowsInMemory: RowsView {
     }
 }
 
-/// Its clock advances by `tick` whenever it is read. Work runs at once, and gets only answers that come at once.
+/// A script thread whose clock advances by `tick` at each read. Work runs inline, and gets only answers that arrive synchronously.
 private final class TickingThread: ScriptThread {
     private let tick: Int64
     private let time = Atomic<Int64>(0)
@@ -117,7 +117,7 @@ struct ScriptShard {
     }
 
     func reply(_ result: ProcedureResult) throws -> String {
-        // Without messages, the reply follows after one byte.
+        // Skip the first byte, which is all that precedes the reply if there are no messages.
         String(decoding: try #require(result.transactionWithReadChecks.reply).dropFirst(), as: UTF8.self)
     }
 }
@@ -149,7 +149,7 @@ struct ScriptShard {
         #expect(result.transactionWithReadChecks.expected.map(\.key) == [Array("job".utf8), Array("logs".utf8)])
     }
 
-    /// As Redis 7 answers.
+    /// The expected replies are Redis 7's.
     @Test(arguments: [
         ("return {1, 2.9, 'x', {true, false}, nil, 3}", "*4\r\n:1\r\n:2\r\n$1\r\nx\r\n*2\r\n:1\r\n$-1\r\n"),
         ("return redis.call('GET', 'a') + 1", ":6\r\n"),
@@ -248,7 +248,7 @@ struct ScriptShard {
         )
     }
 
-    /// Each of these ends a process whose Lua, or whose libraries, have not been mended.
+    /// Each of these crashes a process whose Lua, or whose Lua libraries, are unpatched.
     @Test(arguments: [
         ("return bit.tohex(65535, -2147483648)", "$8\r\n0000FFFF\r\n"),
         ("return select(2, pcall(unpack, {}, -2147483648, 2147483647))", "$26\r\ntoo many results to unpack\r\n"),
@@ -302,7 +302,7 @@ struct ScriptShard {
         #expect(try shard.reply(try shard.run(Procedure(requests: [CopiedArguments(words.map { Array($0.utf8) })], keys: []))) == reply)
     }
 
-    /// The clock stands still, so only the steps can stop these.
+    /// The clock is frozen, so only the step budget can stop these scripts.
     @Test(arguments: [
         ("return redis.call('INCR', 'a')", true), ("for i = 1, 20000 do end", false),
         ("for i = 1, 50 do redis.pcall('INCR', 'a') end", false), ("return #string.rep('x', 1000000)", false),
@@ -411,7 +411,7 @@ struct ScriptShard {
 
     private struct RequestIsNoProcedure: Error {}
 
-    /// `text` as the log has it: no messages, and the reply.
+    /// The outcome of a script that published no messages and replied with `text`.
     private func outcome(_ text: String) -> ServiceReply { .outcome(.value([0] + Array(text.utf8))) }
 
     private func run(_ pipeline: String, _ client: TestClient) throws -> String {
@@ -492,7 +492,7 @@ struct ScriptShard {
         #expect(try procedure(client) == Procedure(requests: [CopiedArguments(words)], keys: [words[3]]))
     }
 
-    /// Below feature level 3.
+    /// This is the behavior below feature level 3.
     @Test func scriptsAndOtherCommandsWaitForEachOther() throws {
         let client = try TestClient()
         (client.service.answersAtOnce, client.service.knownLevel) = (false, 2)

@@ -1,7 +1,7 @@
 import Testing
 
 @Suite struct ScriptWorkTests {
-    /// Each spends its time where counting Lua's instructions does not reach.
+    /// Each script spends its time where Lua's instruction counter does not see it.
     @Test(arguments: [
         "return string.find(string.rep('a', 100), string.rep('a*', 30) .. 'b')",
         "while true do pcall(string.gsub, string.rep('a', 100), string.rep('a-', 30) .. 'b', '') end",

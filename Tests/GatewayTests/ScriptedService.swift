@@ -5,7 +5,7 @@ import DecreeRouting
 import DecreeRows
 import DecreeShardState
 
-/// A service with keys and values in memory. It answers at once, or when the test tells it to, in the order that the test chooses.
+/// A service with keys and values in memory. It answers immediately, or when the test tells it to, in the order that the test chooses.
 final class ScriptedService: CommandService, InlineTable {
     /// All requests, in the order in which they arrived.
     private(set) var requests: [ServiceRequest] = []
@@ -29,10 +29,10 @@ final class ScriptedService: CommandService, InlineTable {
         return shard
     }
 
-    /// The one that the next requests go to.
+    /// The shard that the next requests go to.
     var shard = 0
 
-    /// Whether reads are answered without a request.
+    /// Whether reads are answered inline, without a request.
     var hasLease = false
 
     private(set) var leaseCheckCount = 0

@@ -14,7 +14,7 @@ final class SentinelCluster {
 
         func send(_ line: String) throws { try channel.writeInbound(ByteBuffer(string: line + "\r\n")) }
 
-        /// What has arrived, with blanks between its parts, and without the lengths of strings.
+        /// The received replies, with spaces between their parts, and without the lengths of strings.
         func received() throws -> String {
             cluster.pass(.milliseconds(50))
             var text = ""
@@ -31,7 +31,7 @@ final class SentinelCluster {
     var cuts: Set<Set<Int>> = []
     var dead: Set<Int> = []
     var stopping: Set<Int> = []
-    /// These nodes send no reports, like those of an earlier release.
+    /// Nodes that send no reports, like those of an earlier release.
     var mute: Set<Int> = []
     var gaps: [Int: Int] = [:]
     private let numbers: ClosedRange<Int>
@@ -59,7 +59,7 @@ final class SentinelCluster {
         eventLoop.advanceTime(by: .minutes(10))
     }
 
-    /// Starts a process that remembers nothing.
+    /// Starts or restarts a node, with no earlier state.
     func start(_ number: Int) {
         dead.remove(number)
         let loops = LoopSet([eventLoop])
@@ -92,7 +92,7 @@ final class SentinelCluster {
         return Connection(cluster: self, channel: channel)
     }
 
-    /// The primaries that these nodes name, asked one after the other.
+    /// Asks each of these nodes in turn for the primary, and returns the primaries' numbers.
     func named(by asked: Int..., to host: String = "192.0.2.1") throws -> [Int] {
         try asked.map { Int(try connect(to: $0, from: host).ask("SENTINEL GET-MASTER-ADDR-BY-NAME c").suffix(1)) ?? 0 }
     }

@@ -17,7 +17,7 @@ import Testing
         return (try TestClient(Loop(0, of: loops), shared, on: eventLoop), try TestClient(Loop(1, of: loops), shared, on: eventLoop))
     }
 
-    /// What a client gets once the other loop has answered.
+    /// Sends a request that needs the other loop, wakes both loops, and returns the reply.
     private func gathered(_ client: TestClient, _ other: TestClient, _ request: String) throws -> String {
         try client.send(request + "\r\n")
         other.gateway.loop.woke()

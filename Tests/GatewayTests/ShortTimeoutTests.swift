@@ -13,7 +13,7 @@ import Testing
         "XREADGROUP GROUP group me BLOCK 1 STREAMS stream >",
     ]
 
-    /// The command has timed out, and the service has answered nothing.
+    /// Returns a client whose command has timed out before the service answered it.
     private func timedOut(_ command: String, hasData: Bool) throws -> TestClient {
         let client = try TestClient()
         _ = try client.ask("XGROUP", "CREATE", "stream", "group", "0", "MKSTREAM")
@@ -24,14 +24,14 @@ import Testing
         }
         client.service.answersAtOnce = false
         try client.send(command + "\r\n")
-        // A consumer shows itself first. The entry comes after that.
+        // The command first tries a read, which registers the consumer. Let it find nothing, as if the entry came later.
         if command.hasPrefix("XREADGROUP") {
             client.service.replies = [.outcome(.items([]))]
             client.service.answer()
         }
         client.channel.embeddedEventLoop.advanceTime(by: .milliseconds(30))
         #expect(try client.received() == "")
-        // The last ID of a stream comes first.
+        // The command first looks up the stream's last ID.
         if command.contains("$") { client.service.answer() }
         try #require(client.service.waitingCount == 2)
         return client
@@ -42,7 +42,7 @@ import Testing
         client.service.replies = [.outcome(.integer(1))]
         for _ in 0..<3 { client.service.answer() }
         #expect(try client.received().contains("job"))
-        // A client with several keys ends its reservation.
+        // A client that waited on several keys releases its reservation.
         if command.hasPrefix("BLPOP none") { client.service.answer() }
         client.channel.embeddedEventLoop.advanceTime(by: .seconds(1))
         #expect(client.service.waitingCount == 0)
@@ -54,7 +54,7 @@ import Testing
         #expect(["*-1\r\n", "$-1\r\n"].contains(try client.received()))
     }
 
-    /// However late the leader says whether the key had that type when the client came.
+    /// The reply waits until the leader says whether the key had the wrong type when the command arrived, however late that is.
     @Test(arguments: [true, false]) func aShortTimeoutDoesNotHideAnotherKindOfValue(wasThere: Bool) throws {
         let client = try timedOut("BLPOP sorted 0.001", hasData: true)
         client.service.answer(1)
@@ -66,7 +66,7 @@ import Testing
         #expect(try client.received().hasPrefix(wasThere ? "-WRONGTYPE" : "*-1"))
     }
 
-    /// The leader gives no turn while it keeps the element for a client that came earlier.
+    /// The leader does not wake this client while it reserves the element for an earlier one.
     @Test(arguments: [true, false]) func anEarlierClientGetsTimeToTakeItsElement(isTaken: Bool) throws {
         let client = try timedOut("BLPOP list 0.001", hasData: true)
         client.service.answer(1)

@@ -1,11 +1,11 @@
 import DecreeGateway
 import Testing
 
-/// Requests at and beyond the limits, and short ones that stand for much.
+/// Requests at and beyond the limits, and short requests that expand to a lot of data or work.
 @Suite struct SizeTests {
     private let lookalike: [UInt8] = Array("a".utf8) + [0x00, 0xFF, 0x64, 0x62, 0xFF, 0x01]
 
-    /// `KEY` stands for the key of database 0 that ends like the `a` of database 1.
+    /// `KEY` stands for a key of database 0 whose bytes equal the stored form of `a` in database 1.
     private func ask(_ client: TestClient, _ command: String) throws -> [UInt8] {
         try client.send(request(command.split(separator: " ").map { $0 == "KEY" ? lookalike : Array($0.utf8) }))
         return try client.receivedBytes()

@@ -6,9 +6,9 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// Commands in steps have the outcomes and leave the keys that they would if each took effect at its own slot, at once.
+/// A command that runs in steps must have the same outcome and effects as if it ran atomically at its own slot.
 @Suite struct StepTests {
-    /// A shard that starts again from its records after every entry.
+    /// A shard that restarts from its stored records after every entry.
     private struct Shard {
         var workMax: UInt16?
         var rules = EntryRules.third
@@ -85,7 +85,7 @@ import Testing
             "MULTI;SADD \(s) " + many { "\($0)" } + ";SCARD \(s);COPY \(z) other REPLACE;LTRIM \(l) 20 -1;LLEN \(l);EXEC")
     }
 
-    /// What the gateway makes of commands that are separated by semicolons. `RESTORE` names a key instead of its payload.
+    /// The commands that the gateway parses from `lines`, separated by semicolons. `RESTORE` names a key to dump instead of a payload.
     private func commands(_ lines: String, _ client: TestClient) throws -> [Command] {
         let count = client.service.requests.count
         for line in lines.split(separator: ";") {
@@ -136,7 +136,7 @@ import Testing
         func mutation(_ line: String) throws -> Mutation { .write(try #require(try commands(line, client).first?.write)) }
         func words(_ count: Int, _ word: (Int) -> String = String.init) -> String { (0..<count).map(word).joined(separator: " ") }
         let write = try mutation(pop)
-        // The stream's entries exceed what one answer takes.
+        // Make the stream's entries too large for one answer.
         let entries = (1...60).map { "XADD x \($0)-1 f " + String(repeating: "v", count: pop.hasSuffix("c STREAMS x >") ? 10_000 : 1) }
         let fill =
             ["RPUSH l " + words(100), "SADD s " + words(1100), "HSET h " + words(100) { "f\($0) v" }] + entries + ["XGROUP CREATE x g 0"]
@@ -212,7 +212,7 @@ import Testing
         #expect(shard.outcomes[slot] == .items([]))
     }
 
-    /// Its progress is one row of the table, whatever its elements name.
+    /// A sort's progress is stored in one row of the table, whatever keys its elements refer to.
     @Test(arguments: ["ALPHA GET w*", "ALPHA BY w*"]) func aSortWritesABoundedPartInEachStep(options: String) throws {
         let client = try TestClient()
         var (shard, slot): (Shard, UInt64) = (Shard(workMax: nil), 1)

@@ -5,7 +5,7 @@ import DecreeShardState
 import DecreeSharding
 import Testing
 
-/// As Redis 7 answers.
+/// Commands with the replies that Redis 7 gives.
 private let exchanges: [Exchange] = [
     Exchange("SET a Hello-World", "+OK\r\n"),
     Exchange("GETRANGE a 0 4", "$5\r\nHello\r\n"),

@@ -21,7 +21,7 @@ import Testing
         }
     }
 
-    /// A message as RESP2 has it.
+    /// A message, encoded in RESP2.
     private func message(_ parts: String...) -> String { String(decoding: request(parts), as: UTF8.self) }
 
     @Test func aMessageReachesThoseWhoHaveSubscribed() throws {
@@ -53,7 +53,7 @@ import Testing
         #expect(try publisher.ask("PUBSUB", "CHANNELS") == "*1\r\n$1\r\na\r\n")
     }
 
-    /// In RESP2 it could not tell replies from messages.
+    /// In RESP2 a subscriber could not tell replies from messages.
     @Test func aSubscriberMayAskForLittleInRESP2() throws {
         let client = try TestClient()
         _ = try client.ask("SUBSCRIBE", "a")
@@ -75,7 +75,7 @@ import Testing
         #expect(try client.ask("PUBLISH", "a", "x") == ":1\r\n>3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n")
     }
 
-    /// Whoever is told of a write finds it.
+    /// A subscriber that is notified of a write must be able to read it.
     @Test func aMessageWaitsForTheWritesBeforeIt() throws {
         let publisher = try TestClient()
         let client = try TestClient(beside: publisher)
@@ -88,7 +88,7 @@ import Testing
         #expect(try client.received() == message("message", "a", "changed"))
     }
 
-    /// In RESP2 a message could otherwise come before the reply to an earlier command, and be taken for it.
+    /// In RESP2 a message could otherwise arrive before the reply to an earlier command, and be mistaken for it.
     @Test func aSubscriptionWaitsForEarlierReplies() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false

@@ -85,7 +85,7 @@ import Testing
         #expect(changes.version == 3)
     }
 
-    /// The passwords with which `app` logs in, of `old`, `new` and `own`.
+    /// Which of the passwords `old`, `new` and `own` let `app` log in.
     private func passwords(_ changes: UserChanges, files: String) throws -> String {
         let client = try TestClient()
         client.gateway.setUsers(changes.applied(to: try Users(text: files)))

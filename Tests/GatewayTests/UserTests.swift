@@ -16,7 +16,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         return client
     }
 
-    /// Left as somebody writes it, right as Redis 7 describes it.
+    /// Each case has a user's rules as someone might write them, and as Redis 7 lists them.
     @Test(arguments: [
         (
             "user alice on >pw ~app:* %R~ro:* &ch* +@read +client|id -get (~x* +set)",
@@ -78,7 +78,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         #expect(client.gateway.counters.failedAuthentications == 3)
     }
 
-    /// Whoever has not said who he is gets room for that, and for no more.
+    /// An unauthenticated client may send requests large enough to log in, and no larger.
     @Test func aStrangerCanNotFillTheMemory() throws {
         #expect(
             try client("user a off").ask("SET", "a", String(repeating: "x", count: 20_000))
@@ -144,7 +144,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         #expect(try client.ask("GET", "a").hasPrefix("-NOAUTH"))
     }
 
-    /// The leader carries a script out, and has to know who asks.
+    /// The leader runs the script, and has to know which user sent it.
     @Test func aScriptGoesOnItsWayWithItsUser() throws {
         let client = try client("user a on nopass ~* +@all -config\nuser default on nopass ~* &* +@all")
         _ = try client.ask("EVAL", "return 1", "0")

@@ -5,7 +5,7 @@ import NIOEmbedded
 import Synchronization
 import Testing
 
-/// Long requests and replies leave the event loop. Here their work is done when the test says so.
+/// Long requests and replies are parsed and encoded off the event loop. Here that work runs only when the test calls `work`.
 @Suite struct WorkerTests {
     private final class Jobs: Sendable { let all = Mutex<[@Sendable () -> Void]>([]) }
 

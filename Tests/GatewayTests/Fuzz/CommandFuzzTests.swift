@@ -6,9 +6,9 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// From a client's bytes to the table, and from a peer's bytes to the table and to the client.
+/// Fuzzes the paths from a client's bytes to the table, and from a peer's bytes to the table and to the client.
 @Suite struct CommandFuzzTests {
-    /// Changed requests, inline ones too, in pieces of any size.
+    /// Sends mutated requests, including inline ones, in chunks of any size.
     @Test func fuzzRequests() throws {
         try Fuzzer.run(.requests, rounds: 4) { fuzzer in
             let node = FuzzedNode()
@@ -54,7 +54,7 @@ import Testing
         }
     }
 
-    /// Ends a pause, or whatever else keeps the replies back.
+    /// Ends a pause, or whatever else is holding back replies.
     private static func reset(_ node: FuzzedNode, _ fuzzer: inout Fuzzer) throws {
         node.disconnect()
         try node.send(request("CLIENT", "UNPAUSE"), &fuzzer)
@@ -74,7 +74,7 @@ import Testing
         }
     }
 
-    /// Entries and queries from a peer. What can be decoded is carried out, between valid commands.
+    /// Sends mutated entries and queries, as from a peer. Those that decode are run, between valid commands.
     @Test func fuzzEntries() throws {
         try Fuzzer.run(.entries, rounds: 2) { fuzzer in
             let node = FuzzedNode()
@@ -106,13 +106,13 @@ import Testing
         fuzzer.willTry(bytes)
         guard let command = try? SessionCommand(bytes: bytes) else { return }
         try fuzzer.require(try SessionCommand(bytes: command.bytes) == command, "what is read can be written")
-        // A transfer sets a collection's count apart from its elements, so only a correct sender keeps the two equal.
+        // A transfer sets a collection's count separately from its elements, so only a correct sender keeps the two equal.
         if case .transfer = command.mutation { return }
         _ = service.reply(to: .mutation(command.mutation))
         try fuzzer.require(service.violation == nil, service.violation ?? "")
     }
 
-    /// A peer answers with changed outcomes, or with those of other commands.
+    /// A peer answers with mutated outcomes, or with those of other commands.
     @Test func fuzzOutcomes() throws {
         try Fuzzer.run(.outcomes, rounds: 2) { fuzzer in
             let node = FuzzedNode()
@@ -121,7 +121,7 @@ import Testing
             var (peer, earlier) = (fuzzer, [Outcome.done])
             node.service.changeOutcome = { outcome in
                 earlier.append(outcome)
-                // KEYS asks until a page says that it is the last.
+                // Leave pages unchanged, since KEYS keeps asking until a page is marked as the last.
                 if case .page = outcome { return outcome }
                 if peer.isTrue(oneIn: 3) { return peer.pick(earlier) }
                 for _ in 0..<10 { if let changed = try? Outcome(bytes: peer.mutated(outcome.bytes)) { return changed } }

@@ -1,6 +1,6 @@
 import DecreeFuzzing
 
-/// Makes requests from patterns. Most are valid, with arguments at the ends of their ranges; the others have a changed argument list.
+/// Generates requests from patterns. Most are valid, with boundary values as arguments. The others have a mutated argument list.
 ///
 /// A word in lower case is a placeholder, `A|B` is a choice, and `[…]` is optional. A comma joins the words of one choice or option.
 enum CommandGrammar {
@@ -50,7 +50,7 @@ enum CommandGrammar {
         XINFO STREAM stream [FULL] [COUNT,int]; XINFO GROUPS stream; XINFO CONSUMERS stream name
         """
 
-    /// The leader computes these, as it runs a script.
+    /// Commands that the leader runs as procedures, as it does scripts.
     private static let computedText: String = """
         GEOSEARCH|GEOSEARCHSTORE,zset zset FROMMEMBER,text|FROMLONLAT,real,real BYRADIUS,real,KM|BYBOX,real,real,M [DESC] [COUNT,int] [WITHHASH|WITHDIST|WITHCOORD]
         GEORADIUS,zset,real,real|GEORADIUSBYMEMBER,zset,text real MI [COUNT,int,ANY] [STORE,zset|STOREDIST,zset]; GEOADD zset real real text

@@ -2,7 +2,7 @@ import DecreeFuzzing
 import Testing
 
 @Suite struct DumpFuzzTests {
-    /// A checksum of 0 is not checked, so the changed bytes reach the reader.
+    /// A checksum of 0 is not checked, so the mutated bytes reach the decoder.
     private static let footer: [UInt8] = Array(repeating: 0, count: 10)
 
     @Test func fuzzDumps() throws {
@@ -30,7 +30,7 @@ import Testing
         return try node.send(request(words), &fuzzer) == Array("+OK\r\n".utf8)
     }
 
-    /// Without its footer. Nil if the key has nothing.
+    /// The key's dump, without its footer. Nil if the key is missing or empty.
     private static func dump(_ key: [UInt8], _ node: FuzzedNode, _ fuzzer: inout Fuzzer) throws -> [UInt8]? {
         let reply = try node.send(request([Array("DUMP".utf8), key]), &fuzzer)
         let payload = reply.drop { $0 != 0x0A }.dropFirst().dropLast(2 + footer.count)
@@ -38,7 +38,7 @@ import Testing
         return payload.count > 2 ? Array(payload) : nil
     }
 
-    // MARK: The forms that only Redis writes
+    // MARK: Encodings that only Redis writes
 
     private static func packed(_ fuzzer: inout Fuzzer) -> [UInt8] {
         switch fuzzer.number(0...6) {

@@ -10,7 +10,7 @@ import DecreeSharding
 import NIOCore
 import NIOEmbedded
 
-/// A gateway over a table in memory. Commands and outcomes take their byte forms, as between two nodes.
+/// A gateway over an in-memory table. Commands and outcomes are encoded and decoded, as between two nodes.
 final class FuzzedNode {
     let service = EncodingService()
     private let eventLoop = EmbeddedEventLoop()
@@ -35,7 +35,7 @@ final class FuzzedNode {
         eventLoop.run()
     }
 
-    /// Returns what the gateway has answered, after a check that it is valid RESP.
+    /// Sends the bytes, checks that the gateway's reply is valid RESP, and returns it.
     @discardableResult func send(_ bytes: [UInt8], _ fuzzer: inout Fuzzer) throws -> [UInt8] {
         fuzzer.willTry(bytes)
         if channel?.isActive != true {
@@ -57,7 +57,7 @@ final class FuzzedNode {
     }
 }
 
-/// Whether the bytes are any number of whole replies.
+/// Whether the bytes are zero or more complete replies.
 func isRESP(_ bytes: [UInt8]) -> Bool {
     var (rest, missing) = (bytes[...], 0)
     while let type = rest.first {
@@ -85,11 +85,11 @@ final class EncodingService: CommandService {
     private static let session = SessionID(node: 1, random: 1)
 
     private(set) var table = ReferenceTable(machine: StateMachine(valueBytesMax: valueBytesMax))
-    /// The byte forms of everything that the gateway has asked for.
+    /// The encoded form of everything that the gateway has requested.
     private(set) var entries: [[UInt8]] = []
     private(set) var queries: [[UInt8]] = []
     private(set) var violation: String?
-    /// Plays a peer that sends other outcomes.
+    /// If set, replaces each outcome, as a faulty peer would.
     var changeOutcome: ((Outcome) -> Outcome)?
     private var hasGrantedTurn: Bool = false
 
@@ -98,7 +98,7 @@ final class EncodingService: CommandService {
 
     init() { _ = reply(to: .mutation(.openSession(timeToLive: .max))) }
 
-    /// The next command of the session. Every other one is an entry of release 0.2.0, without a limit for its answer.
+    /// Encodes the session's next command. Every second one is in the format of release 0.2.0, without a limit on its answer's size.
     func entry(for mutation: Mutation) -> [UInt8] {
         let slot = table.appliedUpTo + 1
         var bytes = SessionCommand(session: Self.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot).bytes
@@ -110,7 +110,7 @@ final class EncodingService: CommandService {
         return bytes
     }
 
-    /// Takes the steps of a long command.
+    /// Runs the remaining steps of a long command, and returns its final outcome.
     private func finished(_ first: Outcome) throws -> Outcome {
         var outcome = first
         while !table.machine.deferred.isIdle {

@@ -35,7 +35,7 @@ import Testing
 
     @Test func fuzzLibraries() throws {
         try Fuzzer.run(.libraries, rounds: 4) { fuzzer in
-            // The settings of `cjson` outlive a script, so each round has its own machine.
+            // The settings of `cjson` outlive a script, so each round has its own Lua state.
             let shard = try ScriptShard(requestTimeout: 600_000)
             for _ in 0..<10 {
                 let inputs = (0..<10).map { _ in
@@ -74,7 +74,7 @@ import Testing
         return ([function] + arguments).joined(separator: ", ")
     }
 
-    /// An expression of Lua.
+    /// A random Lua expression.
     private static func value(depth: Int, _ fuzzer: inout Fuzzer) -> String {
         switch fuzzer.number(0...(depth > 0 ? 5 : 3)) {
         case 0: return String(fuzzer.boundary())

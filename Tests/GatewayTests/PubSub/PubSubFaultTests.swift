@@ -17,7 +17,7 @@ struct PubSubFaultTests {
         let first: Int
     }
 
-    /// Odd seeds have small limits. The others may lose nothing.
+    /// Odd seeds use small limits. With even seeds no message may be lost.
     @Test(arguments: UInt64(0)..<40) func messagesComeInOrderAndOnceOrTheSubscriberIsTold(seed: UInt64) throws {
         var limits = PubSubLimits()
         if seed % 2 == 1 {

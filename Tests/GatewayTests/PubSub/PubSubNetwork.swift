@@ -12,7 +12,7 @@ final class PubSubNetwork {
     /// A client of each node. Nil while the node is down.
     private(set) var nodes: [TestClient?]
     var random: SplitMix64
-    /// For each of loss, duplication and a long delay.
+    /// The probability, in thousandths, of each of loss, duplication and a long delay.
     var faultsPerMille = 0
     var olderNodes: Set<Int> = []
     var cuts: Set<Set<Int>> = []
@@ -57,7 +57,7 @@ final class PubSubNetwork {
         for other in neighbours(of: node) { self[other].gateway.pubSub?.restartProbesOfAllPeers() }
     }
 
-    /// The transports notice the present cuts and dead nodes.
+    /// Tells each node which peers it can reach directly, given the current cuts and dead nodes.
     func reportStreams() {
         for node in nodes.indices { nodes[node]?.gateway.pubSub?.directConnectionsChanged(to: neighbours(of: node).map(Self.id)) }
     }
