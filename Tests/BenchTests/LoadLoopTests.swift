@@ -15,7 +15,7 @@ struct LoadLoopTests {
     @Test("A fill says how far it is")
     func fillProgress() throws {
         let answers = Counter()
-        // The fill can't end before it has reported, since only ten keys are taken.
+        // The fill can't finish before it reports progress, since the server accepts only ten keys.
         let server = try ServerThread { _ in answers.next() <= 10 ? EchoServer.ok : Array("-BUSY later\r\n".utf8) }
         defer { server.stop() }
         var fill = LoadSettings(endpoints: [Endpoint(host: "127.0.0.1", port: server.port)], keys: try KeySpace(count: 100)).filling()

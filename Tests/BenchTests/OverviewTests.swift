@@ -186,7 +186,7 @@ final class OverviewTests {
         return #expect(throws: BenchFailure.self) { try Overview.parse(words).run(on: testbed) }?.description
     }
 
-    /// Each figure is one round of a system.
+    /// Publishes a report in which each figure is one round of a system.
     private func publish(
         _ part: String, _ scenario: String, _ figures: [(String, Figure)], errors: [String: Int] = [:],
         parts: [Overview.Part] = Overview.Part.allCases

@@ -63,10 +63,10 @@ struct SlowDiskTests {
     }
 }
 
-/// Any file can be synced, also without the right to write it.
+/// A file to sync. Syncing needs no write permission.
 private let file: String = #filePath
 
-/// Whether the kernel is new enough, and no container's filter is in the way. It does not ask the code under test.
+/// Whether the kernel is new enough, and no container's seccomp filter interferes. This does not rely on the code under test.
 let canDelay: Bool = {
     let system = ProcessInfo.processInfo
     let status: String = (try? String(contentsOfFile: "/proc/self/status", encoding: .utf8)) ?? ""

@@ -50,7 +50,7 @@ struct WorkloadTests {
         ])
     func replies(name: String, right: String, wrong: String) throws {
         let command: CommandTemplate? = try Workload.named([name])[0].command
-        // A fill of one key asks again after a wrong reply, or gives up.
+        // A fill of one key either retries after a wrong reply, or gives up.
         func errors(firstReply: String) -> String {
             let count = Counter()
             do {

@@ -70,7 +70,7 @@ import Testing
         }
     }
 
-    /// Replicas know nodes by their numbers.
+    /// Replicas identify nodes by number, so the other nodes' numbers must not change.
     @Test func aRemovedNodeLeavesItsPlace() throws {
         let line = "  dc1: { datacenter: Datacenter1, peer: 127.0.0.1:7101, client: 127.0.0.1:7001, http: 127.0.0.1:7201 }"
         let text = Self.good.replacing(line, with: "  dc1: removed").replacing(", leader: dc1", with: "")
@@ -88,7 +88,7 @@ import Testing
         let cluster = try ClusterFile.parse(Self.good + "users: |\n  user a on #\(String(repeating: "0", count: 64)) +@all\n", file: "c")
         #expect(cluster.users == .text("user a on #\(String(repeating: "0", count: 64)) +@all\n", firstLine: 10))
         #expect(try ClusterFile.parse(Self.good + "users-file: users.acl\n", file: "c").users == .file("users.acl"))
-        // YAML takes what follows " #" for a comment.
+        // YAML treats what follows " #" as a comment.
         let cut = #expect(throws: ConfigurationProblem.self) {
             try ClusterFile.parse(Self.good + "users: user a on #12 +@all\n", file: "c")
         }
@@ -132,7 +132,7 @@ import Testing
         #expect(cluster.settings.stalenessMax == .milliseconds(120_000))
     }
 
-    /// Each case replaces a part of the good file, and gives the one line that has to result.
+    /// Each case replaces a part of the valid file, and gives the expected one-line error.
     @Test(arguments: [
         ("cluster: demo\n", "", "cluster.yaml:1: 'cluster' is missing"),
         ("cluster: demo", "clustr: demo", "cluster.yaml:1: clustr: is not known here: did you mean 'cluster'?"),

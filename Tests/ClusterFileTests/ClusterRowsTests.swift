@@ -3,7 +3,7 @@ import DecreePaxos
 import DecreeSharding
 import Testing
 
-/// Tests the map's rows, and which changes of a cluster are taken.
+/// Tests the map's rows, and which changes to a cluster are accepted.
 @Suite struct ClusterRowsTests {
     private func file(_ shards: [String] = ["s: { keys: 'a*' }"], datacenters: String = "ABC", _ rest: String = "") -> String {
         let nodes = datacenters.enumerated().map { "  n\($0 + 1): { datacenter: \($1), peer: 'h:\($0 + 1)', client: '[::1]:\($0 + 1)' }\n" }

@@ -12,7 +12,7 @@ import Testing
         #expect(throws: ConfigurationProblem.self) { try ClusterFile.parse(text, file: "c") }?.description
     }
 
-    /// Equal rows mean that a node of an earlier release can read the map.
+    /// Expects both texts to give the same cluster and rows. Equal rows mean that a node of an earlier release can read the map.
     private func expectSame(_ text: String, as plain: String) throws {
         let (file, expected) = (try ParsedFile(text: text), try ParsedFile(text: plain))
         #expect(file.cluster == expected.cluster, "\(text)")

@@ -22,7 +22,7 @@ import Testing
         try FileManager.default.removeItem(atPath: directory)
     }
 
-    /// Ports between those of the cluster tests and the system's own. Another program may have them, so several are tried.
+    /// Starts a node on ports between the cluster tests' range and the ephemeral range. Tries several, since they may be in use.
     private func open() async throws -> DecreeNode {
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         var attempts = 0
@@ -54,7 +54,7 @@ import Testing
         }
     }
 
-    /// The lock's file is closed only when the node's storage is freed, and most parts of a node refer to that storage.
+    /// The lock file is closed only when the node's storage is freed, and most parts of a node hold a reference to that storage.
     @Test(.timeLimit(.minutes(1))) func aStoppedNodeIsFreed() async throws {
         try await withNode { try await $0.store.set("a", to: "1") }
         func isLockOpen() throws -> Bool {
@@ -62,7 +62,7 @@ import Testing
                 (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/\($0)"))?.hasPrefix(directory) == true
             }
         }
-        // The node's cancelled tasks let go of it a moment after the stop. The time limit fails the test.
+        // The node's cancelled tasks release it shortly after the stop. If they never do, the time limit fails the test.
         while try isLockOpen() { try await Task.sleep(for: .milliseconds(10)) }
     }
 

@@ -3,7 +3,7 @@ import Logging
 import ServiceLifecycle
 import UnixSignals
 
-/// The example of docs/embedding.md, so that it is compiled. `EmbeddingTests` compares the two. Code in a `main.swift` runs on the main actor.
+/// The example of docs/embedding.md, compiled here. `EmbeddingTests` compares the two. Code in a `main.swift` runs on the main actor.
 @MainActor
 func example() async throws {
     let logger = Logger(label: "visits")

@@ -21,7 +21,7 @@ import Testing
         #expect(opened == frame)
     }
 
-    /// Nil stands for any reason.
+    /// Expects the datagram to be refused for this reason, or for any reason if it is nil.
     private func refuse(_ opener: inout DatagramOpener, _ datagram: ByteBuffer, _ reason: DatagramOpener.Refusal?) {
         do throws(DatagramOpener.Refusal) {
             _ = try opener.open(datagram)
@@ -53,7 +53,7 @@ import Testing
         try expect(&opener, datagram, ByteBuffer(string: "frame"))
     }
 
-    /// Datagrams overtake each other. Each is taken once, whatever the order, if it is not much older than the newest.
+    /// Datagrams may be reordered. Each is accepted once, whatever the order, if it is not much older than the newest.
     @Test func theOrderDoesNotMatter() throws {
         var (sealer, opener) = pair()
         var random = SplitMix64(seed: 5)
@@ -88,7 +88,7 @@ import Testing
         opener.take(first)
         let second = sealer.makeKey(before: 102, at: .now())
         opener.take(second)
-        // The earlier key holds until the peer has the next, and its datagrams may come later.
+        // The earlier key is used until the peer confirms the next, and its datagrams may arrive after that.
         let between = try seal(&sealer, ByteBuffer(string: "between"))
         sealer.echoed(102)
         let late = try seal(&sealer, ByteBuffer(string: "late"))

@@ -101,7 +101,7 @@ import Testing
             #expect(late?.description == "no answer in time")
         }
         let refused = await #expect(throws: HTTPFetch.Failure.self) {
-            // Nothing listens at the first port of a machine.
+            // Nothing listens on port 1.
             _ = try await HTTPFetch.get("/a", from: Address(host: "127.0.0.1", port: 1), within: .seconds(10), on: eventLoop).get()
         }
         #expect(refused?.description == "Connection refused")

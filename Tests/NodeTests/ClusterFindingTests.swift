@@ -4,7 +4,7 @@ import DecreeStatus
 import Foundation
 import Testing
 
-/// What the page says in words, and when a node is ready.
+/// The findings that the monitoring page reports, and a node's readiness.
 @Suite struct ClusterFindingTests {
     /// The report of one node of three about its one shard. `more` has further fields of the shard.
     private func status(_ node: String, role: String, leader: String? = "dc1", more: String = "", paths: [String: String] = [:]) -> String {
@@ -34,7 +34,7 @@ import Testing
             """
     }
 
-    /// Nil: the node does not answer.
+    /// The findings for these nodes' reports. A nil report stands for a node that does not answer.
     private func findings(_ reports: [String?], downSince: [String: String] = [:], withAdvice: Bool = false) throws -> [String] {
         let answers = reports.enumerated().map { place, report in
             let rest = report.map { "\"status\": \($0)" } ?? #""error": "Connection refused""#
@@ -69,7 +69,7 @@ import Testing
         #expect(found.map { $0.contains("replaces it by itself") } == [isAutomatic && slot == 0])
     }
 
-    /// The source's leader reports the move. One shard stands for both here.
+    /// The source's leader reports the move. Here one shard plays both the source and the receiver.
     @Test(arguments: [("handingOver", "the move is stuck"), ("finished", "replicas were lost"), ("copying", "neither serves nor sends")])
     func aLeaderWithoutItsKeysIsAFailure(stage: String, cause: String) throws {
         let more = #""awaitsKeysFrom": "shard1", "keyMoves": [{ "shard": "shard1", "stage": "\#(stage)", "copiedCount": 1 }],"#

@@ -27,7 +27,7 @@ import Testing
         }
     }
 
-    /// `/proc` stands for the volume, since it is another file system on every machine.
+    /// `/proc` stands in for the volume, since it is a separate file system on every machine.
     @Test func aReplicaOnAVolumeOfItsOwnIsNotSetAside() throws {
         try FileManager.default.createSymbolicLink(atPath: directory + "/a", withDestinationPath: "/proc")
         #expect(!ReplicaFolders(in: directory).canSetAside(shard))

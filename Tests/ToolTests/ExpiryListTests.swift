@@ -15,7 +15,7 @@ final class ExpiryListTests {
         try ExpiryList(path: path, isNew: isNew, band: band, counts: counts)
     }
 
-    /// Returns whether the time stays held.
+    /// Passes a `PEXPIREAT` to the list, and returns whether its time stays held back.
     @discardableResult private func expire(_ key: Bytes, at time: Int64, in list: ExpiryList) -> Bool {
         var words = [Bytes("PEXPIREAT".utf8), key, Bytes("\(band.lowerBound + time)".utf8)]
         list.note(&words, keys: [key], at: 0)

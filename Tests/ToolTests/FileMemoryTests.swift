@@ -22,7 +22,7 @@ import Testing
         return result
     }
 
-    /// The nodes that get a replica of a shard that exists.
+    /// The nodes that gain a replica of an existing shard, once for each such replica.
     private func copies(from running: ParsedFile, to next: ParsedFile) -> [UInt16] {
         running.cluster.shards.flatMap { shard in
             Set(next.cluster.history[shard.id]?.nodes ?? []).subtracting(shard.nodes ?? []).map(\.rawValue)

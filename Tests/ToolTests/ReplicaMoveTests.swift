@@ -17,7 +17,7 @@ import Testing
         var witnesses: [String] = []
     }
 
-    /// The shard is to be on the nodes a, b and c of a, b, c and d.
+    /// The next steps for a shard that should be on the nodes a, b and c. The cluster also has d.
     private func steps(_ replicas: [String: Replica]) throws -> [ReplicaMove.Step] { try move(replicas).steps }
 
     private func move(_ replicas: [String: Replica], witness: String? = nil) throws -> ReplicaMove {
@@ -144,7 +144,7 @@ import Testing
         #expect(try FirstMembers(from: running, to: running).delay(status(["a": restored])) == nil)
     }
 
-    /// Its first members would wait for ever until that node has no replica.
+    /// Its first members would wait forever for that node to give up its replica.
     @Test func aNewShardLeavesNoReplicaBehindBeforeItHasBegun() throws {
         let added = "\nadded: [s]"
         let moved = FirstMembers(from: try cluster("nodes: [a, b, c]", added), to: try cluster("nodes: [a, b, d]", added))

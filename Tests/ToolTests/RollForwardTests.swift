@@ -73,7 +73,7 @@ private struct Copied {
     }
 }
 
-/// The keys of both finished files.
+/// Rolls both shards forward, and returns their keys.
 private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
     let rollForward = try RollForward([a.shard, b.shard])
     #expect(rollForward.cut.isWhole)
@@ -86,7 +86,7 @@ private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
 
 private func shared(_ lines: String...) -> Mutation { .shared(SharedWrites(lines.compactMap { Command.mutation(.request($0)).write })) }
 
-/// Returns the keys of both files.
+/// Rewinds both shards to before the named command. Returns their keys, their last slots, and the doubts that the rewind reports.
 private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: Int = 1) throws -> (
     keys: [String], ends: [Slot?], doubts: [String]
 ) {
@@ -155,7 +155,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         #expect(found.doubts.first?.contains("it has waited") == true)
     }
 
-    /// The hand-over at slot 5 is refused, since a transaction has locked a key. The one at slot 7 counts, if the log goes that far.
+    /// The hand-over at slot 5 is refused, since a transaction has locked a key. The one at slot 7 succeeds, if the log goes that far.
     @Test(arguments: [false, true], [0, 1_000] as [UInt64])
     func anOpenNeedsTheHandOverThatWasNotRefused(hasHandOver: Bool, slotsBefore: UInt64) throws {
         let (low, high, moved) = (ShardID(name: "a"), ShardID(name: "b"), KeyBounds(lower: [109], upper: nil))
@@ -208,7 +208,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b"), prepare(2, "INCR b2")])) == ["a=1", "b=1"])
     }
 
-    /// The cluster may yet answer that nothing happened.
+    /// The cluster may still answer that the write had no effect.
     @Test func aWriteThatWaitsForALockIsLeftOut() throws {
         let a = try Copied("a", log: [prepare(1, "INCR a"), .request("INCRBY a 100"), .request("INCR a2")])
         #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b")])) == ["a=1", "a2=1", "b=1"])

@@ -7,7 +7,7 @@ import Testing
 
     init() { schedule = ScanSchedule(at: now) }
 
-    /// Follows a source that counts no writes.
+    /// Simulates following a source that does not report a write count.
     @discardableResult private mutating func follow(seconds: Int, hasChanges: Bool = false) -> (polls: Int, scans: Int) {
         var counts = (polls: 0, scans: 0)
         for _ in 0..<seconds {

@@ -9,13 +9,13 @@ import DecreeStorageFixtures
 import Foundation
 import Testing
 
-/// One node with the shards a and b, which gives a real snapshot in small chunks. Its release has no logs for backups.
+/// A fake node with the shards a and b, which serves a real snapshot in small chunks. Its release does not serve logs for backups.
 private final class OneNode: BackupSource {
     static let chunkBytes: Int = 4096
 
     let replicas = Replicas()
     let snapshot: [UInt8]
-    /// The bytes of the next snapshots that are made, before intact ones follow.
+    /// Snapshots to serve first, in order. After these, the node serves intact ones.
     var nextSnapshots: [[UInt8]] = []
     /// Returns the error for a read, given how many are in flight.
     var refusal: (_ offset: Int, _ inFlight: Int) -> String? = { _, _ in nil }

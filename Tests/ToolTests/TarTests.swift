@@ -13,7 +13,7 @@ import Testing
         return header + (Array(text.utf8) + end).prefix(512)
     }
 
-    /// Returns the backup's path, or the refusal.
+    /// Unpacks the stream, and returns the backup's path or the error's text.
     private func unpack(_ bytes: [UInt8]) throws -> String {
         try? FileManager.default.removeItem(atPath: root)
         try FileManager.default.createDirectory(atPath: root + "/in", withIntermediateDirectories: true)
@@ -49,7 +49,7 @@ import Testing
 
     @Test func whatMacOSAddsIsSkipped() throws {
         var attributes = member("PaxHeader/b", "28 SCHILY.xattr.a=\n9 size=1\n" + "20 path=./nightly/b\n")
-        // The kind becomes `x`. The opposite change of the name keeps the checksum.
+        // Change the entry's type to `x`. The opposite change to the name keeps the checksum valid.
         attributes[156] += 72
         attributes[0] -= 72
         let added = ["./._nightly", ".DS_Store", "__MACOSX/nightly/._a", "./nightly/._a"].flatMap { member($0) }
