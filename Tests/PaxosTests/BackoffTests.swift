@@ -86,7 +86,7 @@ import Testing
         #expect(fixture[n1].leads != nil)
     }
 
-    /// The followers' last reports are from before the group was quiescent.
+    /// The followers' last reports date from before the group became quiescent.
     @Test func nodesThatStarveTogetherKeepTheirLeader() throws {
         var fixture = try preferringFirst()
         try fixture.run(for: 10_000)

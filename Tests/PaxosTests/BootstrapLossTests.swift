@@ -2,7 +2,8 @@ import DecreePaxos
 import DecreeRandomness
 import Testing
 
-/// A first member loses its directory while its group bootstraps. The fourth node has no replica, and the lowest member waits for it.
+/// An initial member loses its directory while its group bootstraps. The fourth node has no replica, and the member with the lowest ID
+/// waits for its answer.
 @Suite struct BootstrapLossTests {
     private let fourth = NodeID(rawValue: 4)
     private var first: [NodeID] { [n1, n2, n3] }

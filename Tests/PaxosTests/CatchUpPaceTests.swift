@@ -2,7 +2,8 @@ import DecreePaxos
 import Testing
 
 struct CatchUpPaceTests {
-    /// Clients offer ten writes for each heartbeat, and n3's table applies up to `speed`. Returns the writes that were taken each time.
+    /// Clients offer ten writes per heartbeat, and n3's table applies up to `speed`. Returns the number of writes proposed at each
+    /// heartbeat.
     private func run(_ fixture: inout Fixture, speed: Int, beats: Int) throws -> [Int] {
         fixture.stuck = [n3]
         return try (0..<beats).map { _ in

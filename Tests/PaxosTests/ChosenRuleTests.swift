@@ -88,7 +88,7 @@ import Testing
         #expect(fixture[n1].lastSlot == Slot(9))
     }
 
-    /// The leader goes on with the others, and its entries pile up here while a fetch takes its time.
+    /// The leader continues with the other replicas, and its entries pile up here during a slow fetch.
     @Test func aReplicaThatLacksChosenSlotsHoldsABoundedNumberOfBytes() throws {
         var settings = Settings()
         settings.heldBytesMax = 1000

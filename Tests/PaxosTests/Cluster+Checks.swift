@@ -15,7 +15,7 @@ extension Cluster {
         }
     }
 
-    /// A leader or holder whose lease is in force knows a slot at or above all that are shown.
+    /// A leader or holder with a valid lease has a horizon at or above every slot that any replica considers chosen.
     func checkHorizons() throws {
         guard distance != nil else { return }
         for node in nodes {
@@ -55,7 +55,7 @@ extension Cluster {
         }
     }
 
-    /// A read that asked a quorum may be answered once the quorum has confirmed a heartbeat that is as new as the read.
+    /// A quorum read may be answered once a quorum has confirmed a heartbeat that was sent no earlier than the read began.
     func checkReads(_ index: Int) throws {
         guard let group = nodes[index].group, group.isReadable, let confirmedAt = group.confirmedAt else { return }
         let node = nodes[index].node
@@ -89,7 +89,7 @@ extension Cluster {
         )
     }
 
-    /// A message with a claim may leave only after the write behind the claim is durable.
+    /// A message that depends on a write may be sent only after that write is durable.
     func checkSent(_ envelope: Envelope, _ index: Int) throws {
         let ledger = nodes[index].ledger
         let node = nodes[index].node

@@ -96,7 +96,7 @@ extension Cluster {
         proposed.removeAll { $0.node == node }
     }
 
-    /// In half of the seeds, programs use no random start numbers, as in release 0.1.0.
+    /// For half of the seeds, nodes use no random boot numbers, as in release 0.1.0.
     private func startNumber(_ index: Int) -> UInt32 {
         seed.isMultiple(of: 2) ? 1 + UInt32(Checksum.combine(seed, UInt64(nodes[index].lifeCount)) >> 33) : 0
     }

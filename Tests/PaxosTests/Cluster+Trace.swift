@@ -1,6 +1,6 @@
 import DecreePaxos
 
-/// Describes the last events of a run, for people.
+/// Formats the last events of a run as readable text.
 extension Cluster {
     func describe(_ input: Input) -> String {
         switch input {

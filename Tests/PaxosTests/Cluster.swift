@@ -23,7 +23,7 @@ final class Cluster {
     var proposed: [(slot: Slot, node: NodeID, ballot: Ballot, command: [UInt8])] = []
     /// The first slot that each ballot's leader has proposed.
     var firstSlots: [Ballot: Slot] = [:]
-    /// The highest slot that any replica has ever taken for chosen.
+    /// The highest slot that any replica has ever considered chosen.
     var shownUpTo = Slot.none
     var hasFaults = true
     var digest: UInt64 = 0
@@ -32,7 +32,7 @@ final class Cluster {
     var isTraced: Bool { traceMax > 0 }
     var eventCount = 0
     var readsAnswered = 0
-    /// What the heartbeat that was delivered last has asked for.
+    /// The lease duration that the last delivered heartbeat requested.
     var askedLease = TimeSpan.zero
     var staleChecked = 0
     /// Separate random numbers, so that losses do not change the other random choices of a seed.
@@ -95,7 +95,7 @@ final class Cluster {
         }
     }
 
-    /// An event `of` a node belongs to its present process, and is dropped if that ends.
+    /// Schedules an event. If `index` names a node, the event is dropped when that node's current process ends.
     func schedule(at time: Int64, of index: Int? = nil, _ event: @escaping (Cluster) throws -> Void) {
         let life = index.map { nodes[$0].lifeCount }
         agenda.add(at: Instant(nanoseconds: time)) { [unowned self] in if life == index.map({ nodes[$0].lifeCount }) { perform(event) } }

@@ -15,7 +15,7 @@ extension Message {
     fileprivate var accept: Accept? { if case .accept(let message) = self { message } else { nil } }
 }
 
-/// Tests the rules of multi-slot Paxos, one at a time. Without any of them it is incorrect.
+/// Tests the rules of multi-slot Paxos, one at a time. Each of them is needed for correctness.
 @Suite struct CoreRuleTests {
     let old = Ballot(round: 1, node: n2)
     let new = Ballot(round: 2, node: n3)
@@ -74,8 +74,8 @@ extension Message {
         #expect(!fixture[n1].hasApplyBacklog)
     }
 
-    /// Otherwise the follower would wait for the leader to send the entry again. The leader's waits grow, and it can't know that the
-    /// follower had no room.
+    /// Otherwise the follower would wait for the leader to resend the entry. The leader's retry timeouts grow, and it can't know that the
+    /// follower had to drop the entry.
     @Test func whatWasDroppedIsAskedForOnceItCanBeTaken() throws {
         var settings = Settings()
         settings.alpha = 2
@@ -99,7 +99,7 @@ extension Message {
             fixture.mail.compactMap(\.message.accepted) == [Accepted(acknowledgement: .init(ballot: new, upTo: Slot(5)), hasGap: false)])
     }
 
-    /// A link may have failed meanwhile, and the waits of the leader have become long. The peer says so again and again.
+    /// A link may have failed meanwhile, and the leader's retry timeouts have grown long. The peer keeps reporting the gap.
     @Test func aGapThatStaysIsFilledAgain() throws {
         var fixture = try Fixture(leader: n1)
         fixture.stalled = [n3]

@@ -1,8 +1,9 @@
 import DecreePaxos
 
-/// What nodes do for their quiescent groups.
+/// Models the node-level heartbeats of quiescent groups.
 extension Fixture {
-    /// Drives groups and leases as a node does. Nothing passes to or from the nodes that are `cutOff`. Returns how many messages groups sent.
+    /// Drives groups and leases as a node does. Nothing passes to or from the nodes that are `cutOff`. Returns how many messages groups
+    /// sent.
     @discardableResult
     mutating func run(for milliseconds: Int, cutOff: Set<NodeID> = []) throws -> Int {
         var count = 0
@@ -31,7 +32,7 @@ extension Fixture {
         leases[receiver]?.received(message, from: sender, at: now)
     }
 
-    /// The group as a read finds it.
+    /// The group as a read sees it: updated with its node's leases.
     func updated(_ node: NodeID) -> Group {
         var group = self[node]
         leases[node]?.update(&group)

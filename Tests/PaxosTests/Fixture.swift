@@ -10,7 +10,7 @@ struct Fixture {
     var stalled: Set<NodeID> = []
     /// Replicas whose table does not apply anything.
     var stuck: Set<NodeID> = []
-    /// The factors of the nodes that starve. They have backed off as far.
+    /// The starvation factor of each starved node. It is also that node's backoff factor.
     var starvation: [NodeID: Int64] = [:]
     var mail: [Envelope] = []
     var notices: [Notice] = []
@@ -26,7 +26,7 @@ struct Fixture {
     private let placed: [NodeID]?
     /// Nodes whose program draws a random number at each start.
     var drawing: Set<NodeID>
-    /// Those of each node, where groups may become quiescent. A restart makes new ones.
+    /// Each node's shared leases, if groups may become quiescent. A restart replaces them.
     var leases: [NodeID: NodeLeases] = [:]
     private let quiesces: Bool
     private var lastNumber: UInt32 = 0

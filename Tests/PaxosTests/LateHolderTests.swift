@@ -1,7 +1,7 @@
 import DecreePaxos
 import Testing
 
-/// Tests how long a holder can hold writes up (docs/internals/distance.md, "Holders that fall behind").
+/// Tests how long a holder can delay writes (docs/internals/distance.md, "Holders that fall behind").
 @Suite struct LateHolderTests {
     enum Fault: CaseIterable {
         case cutOff, unheard, withoutEntries, stalledLedger

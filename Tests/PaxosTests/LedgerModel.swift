@@ -26,7 +26,7 @@ struct LedgerModel {
 
     let origin: Origin
 
-    /// - Parameter origin: What a restore from a backup has left. The log begins after it.
+    /// - Parameter origin: The backup that the replica was restored from, if any. The log begins after its slot.
     init(incarnation: Incarnation, origin: Origin = .empty) {
         self.incarnation = incarnation
         self.origin = origin
@@ -44,7 +44,7 @@ struct LedgerModel {
 
     /// - Parameter number: A random number for this start; 0 for a program that draws none.
     mutating func start(number: UInt32 = 0) {
-        // A program that begins to draw numbers also keeps the last start without one.
+        // The first boot with a random number also records the previous boot, which had none.
         if number != 0, !boot.hasNumber, boot != .unknown { starts = [boot] }
         boot = Boot(count: boot.count + 1, number: number)
         if number != 0 { starts.append(boot) }

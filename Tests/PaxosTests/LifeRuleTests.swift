@@ -1,7 +1,7 @@
 import DecreePaxos
 import Testing
 
-/// Tests which incarnations and starts of a replica may send messages, and which receive them.
+/// Tests which incarnations and boots of a replica may send and receive messages.
 @Suite struct LifeRuleTests {
     private let ballot = Ballot(round: 7, node: n2)
     private var prepare: Message { .prepare(Prepare(ballot: ballot, from: Slot(1), released: nil)) }

@@ -1,7 +1,7 @@
 import DecreePaxos
 import Testing
 
-/// Tests when a follower may take a slot for chosen before its leader does (docs/internals/distance.md, "Early learning").
+/// Tests when a follower may consider a slot chosen before its leader does (docs/internals/distance.md, "Early learning").
 @Suite struct MarkRuleTests {
     /// Proposes a command of n2's client. No acknowledgement reaches the leader.
     private func proposeUnheard(_ fixture: inout Fixture) throws -> Slot {

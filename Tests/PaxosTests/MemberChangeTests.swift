@@ -27,7 +27,7 @@ import Testing
                 fixture.step(leader, .membersWanted(wanted))
             }
             try fixture.live(4, losing: isLost)
-            // Open slots may still need the vote of a member that has lost its place.
+            // Open slots may still need the vote of a removed member.
             for node in Self.all where fixture[node].isBootstrapped && fixture[node].isDispensable {
                 #expect(!fixture[node].isConfigurationPending, "\(node)")
             }
@@ -61,7 +61,7 @@ import Testing
         try fixture.live(60)
         for node in nodes(1, 2, 3) { #expect(fixture[node].isDispensable, "\(node)") }
         for node in nodes(4, 5, 6) { #expect(!fixture[node].isDispensable && fixture[node].isBootstrapped, "\(node)") }
-        // Nobody sends them what they no longer need.
+        // The removed members receive no more heartbeats.
         try fixture.live(10) { envelope in
             if case .heartbeat = envelope.message { #expect(nodes(4, 5, 6).contains(envelope.to.node)) }
             return false
@@ -93,7 +93,7 @@ import Testing
         let left = nodes(1, 2, 3).filter { $0 != dead }
         try move(&fixture, to: left + nodes(6)) { $0.to.node == dead || $0.from.node == dead }
         try choose("a", &fixture, among: left + nodes(6))
-        // It comes back, and hears that it has lost its place.
+        // It comes back, and learns that it was removed.
         try fixture.live(60)
         #expect(fixture[dead].isDispensable && fixture[dead].leads == nil)
     }
@@ -125,7 +125,7 @@ import Testing
         for round in 0..<20 {
             fixture.step(leader, .membersWanted(nodes(4, 5, 6)))
             fixture.propose(["\(round)"], at: leader)
-            // They are there, but the log does not get through to them.
+            // The new members are reachable, but receive no log entries.
             try fixture.live(4) { envelope in
                 switch envelope.message {
                 case .accept, .chosenEntries: nodes(4, 5, 6).contains(envelope.to.node)
@@ -137,7 +137,7 @@ import Testing
         #expect(members.map(\.node) == Self.all && members.filter(\.isVoter).map(\.node) == nodes(1, 2, 3))
     }
 
-    /// As at a distant node under load, several entries are on their way whenever the leader looks.
+    /// As with a distant node under load, several entries are in flight whenever the leader checks the learner's progress.
     @Test func aLearnerGetsItsVoteUnderSteadyWrites() throws {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
@@ -150,7 +150,7 @@ import Testing
         #expect(fixture[leader].configuration?.members.map(\.isVoter) == [true, true, true, true])
     }
 
-    /// Now and then the leader applies more than α entries while the learner's report is on its way. That is too rare to slow the writes.
+    /// Occasionally the leader applies more than α entries while the learner's report is in flight. That is too rare to throttle writes.
     @Test func aDistantLearnerGetsItsVoteBetweenBursts() throws {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
@@ -228,7 +228,7 @@ import Testing
         #expect(fixture[learner].isDispensable && fixture[learner].leader == nil)
     }
 
-    /// It knows that its place ends soon, but nobody sends it the slots up to there any more.
+    /// The learner knows that its removal takes effect soon, but nobody sends it the slots up to that point any more.
     @Test func aLearnerThatKnowsOfItsEndAsksForTheRest() throws {
         var fixture = try makeFixtureWithoutLearner()
         let leader = try #require(fixture.leaderOfAll())
@@ -248,7 +248,7 @@ import Testing
 
     private func isBarred(_ envelope: Envelope) -> Bool { envelope.to.node == learner || envelope.from.node == learner }
 
-    /// The fourth node was a learner, and has lost its place while it was away.
+    /// The fourth node was a learner, and was removed while it was unreachable.
     private func makeFixtureWithoutLearner() throws -> Fixture {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
@@ -283,7 +283,7 @@ import Testing
         #expect(fixture[lost].deadline > fixture.now)
     }
 
-    /// A former member was needed for the last slots before it lost its place, so it may be the only one that has them.
+    /// A former member was needed for the last slots before its removal, so it may be the only one that has them.
     @Test func aFormerMemberSendsACandidateWhatItLacks() throws {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
@@ -331,7 +331,7 @@ import Testing
     @Test func aRequestExpires() throws {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
-        // Its newcomers can't catch up before that.
+        // The new members can't catch up before the request expires.
         fixture.step(leader, .membersWanted(nodes(4, 5, 6)))
         try fixture.live(150)
         for (node, need) in fixture.needs {

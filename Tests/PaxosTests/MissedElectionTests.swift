@@ -18,7 +18,7 @@ import Testing
         try fixture.elect(n3) { $0.to.node == n1 }
         try fixture.live(3) { $0.to.node == n1 || $0.from.node == n1 }
         var asked: [NodeID] = []
-        // The first fetch is lost, and the second one goes to the dead leader. It would be waited for twice as long.
+        // The first fetch is lost, and the second one goes to the dead leader. Its timeout would be twice as long.
         let isLost: (Envelope) -> Bool = { envelope in
             guard case .fetch = envelope.message else { return envelope.to.node == n3 }
             asked.append(envelope.to.node)

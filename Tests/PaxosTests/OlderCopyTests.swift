@@ -3,7 +3,7 @@ import Testing
 
 private let all: Set<NodeID> = [n1, n2, n3]
 
-/// A replica whose directory was replaced by an older copy must stop voting. No other replica may be taken for such a copy.
+/// A replica whose directory was replaced by an older copy must stop voting. No other replica may be mistaken for such a copy.
 @Suite struct OlderCopyTests {
     private func makeBench(drawing: Set<NodeID> = all) throws -> Fixture {
         var fixture = try Fixture(drawing: drawing)
@@ -40,7 +40,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         try fixture.elect(n1)
         fixture.propose(["a"], at: n1)
         try fixture.settle(losing: without(n2))
-        // The node that has the write is down. The other one lacks it, but knows of the lost start, and has restarted since.
+        // The node that has the write is down. The other one lacks it, but knows of the lost boot, and has restarted since.
         putBack(copy, at: n1, &fixture)
         fixture.restart(n2)
         #expect(fixture.identity(n1).boot.count == lost.count, "it counts to the same number again")
@@ -89,7 +89,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(group.step(.received(envelope), at: fixture.now).status.level == .newest)
     }
 
-    /// The peers know later starts than the copy's. They must not simply ignore its messages as outdated.
+    /// The peers know later boots than the copy's. They must not simply ignore its messages as outdated.
     @Test func aCopySeveralStartsOldIsNoticed() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
@@ -102,7 +102,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(fixture[n1].stage == .notMember)
     }
 
-    /// A peer keeps what it remembers of one start until a later start has been told of it.
+    /// A peer remembers a boot until it has reported that boot to a later one.
     @Test func aCopyThatWasStartedMoreOftenIsNoticed() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
@@ -139,7 +139,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(evidence(fixture) == [.acknowledgement(fixture[n1].chosenUpTo)])
     }
 
-    /// Until the peer has stored the start, nobody can be sure that it will remember it.
+    /// Until the peer has stored the boot, it could still forget it.
     @Test func noWordIsAddressedToAStartBeforeItIsStored() throws {
         var fixture = try makeBench()
         fixture.restart(n1)
@@ -160,7 +160,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(addressed > 0)
     }
 
-    /// While n2 stores the later start, a delayed message from the earlier one makes it promise a ballot.
+    /// While n2 stores n1's later boot, a delayed message from the earlier boot makes it promise a ballot.
     @Test func aPromiseDoesNotBringAnEarlierStartBack() throws {
         var fixture = try makeBench()
         fixture.pass(fixture.settings.electionTimeout * 2)
@@ -180,7 +180,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(fixture.ledgers[1].peers.first { $0.replica.node == n1 } == PeerMemory(replica: fixture.identity(n1), promised: ballot))
     }
 
-    /// The process may be killed at any point of a start: while it is stored, sent, received or answered.
+    /// The process may be killed at any point of startup: while its boot is stored, sent, received or answered.
     @Test(arguments: 0..<40) func killedAtAnyMomentOfAStartNobodyIsTakenForACopy(_ moment: Int) throws {
         var fixture = try makeBench()
         for victim in [n1, n2, n1, n1, n3, n2] {
@@ -228,7 +228,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(fixture[n2].chosenUpTo == fixture[n2].lastSlot)
     }
 
-    /// Release 0.1.0 only counts its starts. But it reports the starts of its peers as every release does.
+    /// Release 0.1.0 only counts its boots. But it reports the boots of its peers as every release does.
     @Test func upgradedNodesAndReleasedOnesTakeEachOther() throws {
         var fixture = try makeBench(drawing: [])
         try fixture.elect(n1)

@@ -5,7 +5,7 @@ import Testing
 @Suite struct OversizedEntryTests {
     private static let messageBytesMax: Int = 16 << 20
 
-    /// The sizes of the commands that n1 applies after it proposed one that no other replica received, restarted, and led again.
+    /// n1 proposes a command that no other replica receives, restarts, and leads again. Returns the sizes of the commands that it applies.
     private func recoveredSizes(ofCommandWith byteCount: Int, voters: UInt16) throws -> [Int] {
         var fixture = try Fixture(voters)
         try fixture.elect(n1)

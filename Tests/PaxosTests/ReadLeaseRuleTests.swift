@@ -53,7 +53,7 @@ import Testing
         try fixture.wait(until: { $0.answersReads(n3) })
     }
 
-    // MARK: What is shown
+    // MARK: When a slot becomes visible
 
     @Test(arguments: [3, 5] as [UInt16]) func nobodyShowsASlotThatAHolderLacks(count: UInt16) throws {
         var fixture = try Fixture.steady(count)

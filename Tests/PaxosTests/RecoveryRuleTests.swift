@@ -47,7 +47,7 @@ import Testing
         #expect(contents(fixture).prefix(2) == ["a", "b"].map { .command(Array($0.utf8)) }[...])
     }
 
-    /// While as many of a node's replicas stand as may, the others wait, and try again.
+    /// While a node has the maximum number of candidates, its other replicas wait and try again.
     @Test func whoMayNotStandLeavesTheElectionToOthersForAWhile() throws {
         var fixture = try Fixture(leader: n1)
         try fixture.settle()
@@ -123,7 +123,7 @@ import Testing
         #expect(contents(fixture).prefix(2) == ["a", "b"].map { .command(Array($0.utf8)) }[...])
     }
 
-    /// No replica is bootstrapped until all have reported that they stored the first members. So this one has lost them.
+    /// No replica is bootstrapped until all have reported that they stored the initial members. So this one must have lost them.
     @Test func aLedgerThatForgotTheFirstMembersIsNoMembers() throws {
         var fixture = try Fixture(isBootstrapped: false)
         fixture.handle(.introduction(Introduction(stage: .bootstrapped, members: fixture.genesis, wantsAnswer: false)), from: n2, at: n1)

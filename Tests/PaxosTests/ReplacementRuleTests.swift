@@ -262,7 +262,7 @@ import Testing
         #expect(fixture.needs.map(\.node) == [n3])
     }
 
-    /// It requested the snapshot before it lost its place in the group.
+    /// The replica requested the snapshot before it was removed from the group.
     @Test func nobodyBecomesAMemberBySnapshotBeforeItsLedgerSaysThatItIsNone() throws {
         var fixture = try Fixture()
         let members = place(fixture, incarnation: Incarnation(rawValue: 999)).members

@@ -23,12 +23,12 @@ import Testing
         try setRoom(false, at: [n1, n2], &fixture)
         try fixture.live(4)
         #expect(fixture[n3].isReadable)
-        // Two of the three disks have no room, so a command would use up a reserve.
+        // Two of the three disks are full, so a command would use up a reserve.
         #expect(fixture[n3].refusesWrites)
         try setRoom(true, at: [n2], &fixture)
         try fixture.live(60)
         #expect(fixture[n3].isReadable && !fixture[n3].refusesWrites)
-        // The preferred leader has room again.
+        // The preferred leader has free space again.
         try setRoom(true, at: [n1], &fixture)
         try fixture.live(60)
         #expect(fixture[n1].isReadable)

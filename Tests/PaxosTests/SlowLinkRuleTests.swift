@@ -1,14 +1,14 @@
 import DecreePaxos
 import Testing
 
-/// Tests slow links. Whoever waits for a large transfer has to watch its progress, and must not use a fixed deadline.
+/// Tests slow links. A replica that waits for a large transfer has to watch its progress, and must not use a fixed deadline.
 @Suite struct SlowLinkRuleTests {
     private static let entryBytes = 10_000
     private static let count = 40
 
     private func text(_ number: Int) -> String { "\(number)" + String(repeating: ".", count: Self.entryBytes) }
 
-    /// - Parameter knowsStreams: if false, leaders take all messages for datagrams, so only their timeouts prevent copies.
+    /// - Parameter knowsStreams: If false, leaders treat all messages as datagrams, so only their timeouts prevent duplicates.
     private func makeFixture(of nodes: UInt16 = 3, entriesInAMessage: Int = 3, knowsStreams: Bool = true) throws -> Fixture {
         var settings = Settings()
         if !knowsStreams { settings.streamBytesMin = .max }
@@ -32,7 +32,8 @@ import Testing
         return links
     }
 
-    /// A round trip to n3 takes 100 ms, in which the leader proposes 40 of α = 64 slots. It keeps no applied entries, so n3 has to fetch what it has missed.
+    /// A round trip to n3 takes 100 ms, in which the leader proposes 40 of α = 64 slots. It keeps no applied entries, so n3 has to fetch
+    /// what it has missed.
     @Test func aDistantFollowerOvertakesSteadyWrites() throws {
         var settings = Settings()
         settings.alpha = 64
@@ -102,8 +103,8 @@ import Testing
         #expect(links.bytesSent < 5 * Self.count * Self.entryBytes, "to both of the others, and little of it twice")
     }
 
-    /// Entries are proposed faster than the links carry them. Acknowledgements come one after the other, each long after its entry was sent,
-    /// and a long message then keeps them waiting for a while.
+    /// Entries are proposed faster than the links carry them. Acknowledgements come one after the other, each long after its entry was
+    /// sent, and a long message then keeps them waiting for a while.
     @Test(arguments: [false, true]) func aQueueOnALinkIsNotTakenForALoss(knowsStreams: Bool) throws {
         var fixture = try makeFixture(entriesInAMessage: 12, knowsStreams: knowsStreams)
         try fixture.elect(n1)
@@ -121,7 +122,7 @@ import Testing
         #expect(links.bytesSent < 9 * count * Self.entryBytes / 4, "\(links.bytesSent / Self.entryBytes) entries for \(count) at two nodes")
     }
 
-    /// n1 has just proposed one message of `count` long entries, after round trips that took no time.
+    /// n1 has just proposed one message of `count` long entries. All earlier round trips took no time.
     private func makeBurst() throws -> Fixture {
         var fixture = try makeFixture(entriesInAMessage: Self.count)
         try fixture.elect(n1)
@@ -145,7 +146,7 @@ import Testing
         #expect(links.bytesSent < 2 * Self.count * Self.entryBytes * 5 / 4)
     }
 
-    /// n2 gets the burst at once, so it is chosen long before it reaches n3.
+    /// n2 gets the burst immediately, so it is chosen long before it reaches n3.
     @Test func aFollowerDoesNotFetchWhatIsOnItsStream() throws {
         var fixture = try makeBurst()
         let toSlowFollower = fixture.mail.filter { $0.to.node == n3 }

@@ -119,7 +119,7 @@ import Testing
         #expect(fixture.step(leader, .replacementWanted(other)).notices == [.replacement(of: other, .refused(.tooManyWitnesses))])
     }
 
-    /// Releases before 0.4.0 store no first level, and the level rises only while all members answer.
+    /// Releases before 0.4.0 store no initial level, and the level rises only while all members answer.
     @Test func aGroupThatIsLeftAtTheFirstLevelReplacesItsWitness() throws {
         var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
         let genesis = fixture.genesis.dropLast() + [Configuration.Member(node: n3, incarnation: Incarnation(random: 1, isWitness: true))]

@@ -7,13 +7,14 @@ import DecreeShardState
 import DecreeSharding
 import Testing
 
-/// A router over `low`, `middle` from `low`, and `high` from `middle`. The shards are real tables, and answer when the test says so.
+/// Tests a router over three shards: `middle` splits from `low`, and `high` from `middle`. The shards are real tables, and answer when the
+/// test says so.
 @Suite struct ArrivingShardTests {
     private final class Shard: StandInShard {
         let featureLevel: UInt16 = 0
         let id: ShardID
         var table = ShardTable()
-        /// This node's own replica, where it is behind.
+        /// This node's own replica, if it lags behind `table`.
         var local: ShardTable?
         var isDown = false
         private var waiting: [(command: Command, isLocal: Bool, completion: (ServiceReply) -> Void)] = []
@@ -24,7 +25,7 @@ import Testing
             waiting.append((command, isLocal, completion))
         }
 
-        /// Answers so many requests, or all. Queries are answered first.
+        /// Answers the first `count` waiting requests. Among them, queries are answered first.
         func answer(_ count: Int = .max) throws {
             guard !isDown else { return }
             let answered = waiting.prefix(count)
@@ -115,7 +116,7 @@ import Testing
 
     private func found(_ value: String) -> ServiceReply { .outcome(.value(bytes(value))) }
 
-    /// Returns what finishes the transfer.
+    /// Hands keys over to `target`. Returns a closure that finishes the transfer.
     @discardableResult
     private func handOver(from lower: String, to upper: String? = nil, _ source: Shard, _ target: Shard) throws -> () throws -> Void {
         let (keys, receiver) = (KeyBounds(lower: bytes(lower), upper: upper.map(bytes)), target.id.rawValue)
@@ -167,7 +168,7 @@ import Testing
         try takeUpMap()
         world.replies = []
         send(.totalKeyCount(isLocal: false))
-        // The sources name their transfers. Then `low` counts, and names them again.
+        // The source shards report their transfers. Then `low` counts its keys, and reports its transfers again.
         for shard in [low, middle, low, low] { try shard.answer() }
         try handOver(from: "m", low, middle)()
         try run(rounds: 20)
@@ -190,7 +191,7 @@ import Testing
         router.switchClusterMap(try Self.cluster([("low", "..m", nil), ("middle", "m..", "low")]), shards: [low, middle])
         let open = try handOver(from: "m", low, middle)
         append("1", to: "n")
-        // Both have said that they lack the key, and the route pauses.
+        // Both shards have replied that they lack the key, and the route pauses.
         for shard in [low, middle] { try shard.answer() }
         let split = try Self.cluster([("low", "..m", nil), ("middle", "m..t", "low"), ("high", "m..", "middle")])
         let merged = ShardDescription(
@@ -289,7 +290,7 @@ import Testing
         #expect(world.replies == [.outcome(.failed(.keysElsewhere))])
         let finish = try handOver(from: "a", to: "b", low, Shard("other"))
         let flush = Transaction(conditions: [], commands: [.query(.get(key: bytes("x"))), .mutation(.write(Flush()))])
-        // It concerns all shards, and this router has no coordinator.
+        // The flush affects all shards, and this router has no coordinator.
         let text =
             "the transaction has a command for all keys: an atomic command can use several shards once every node runs decree 0.3.0 or newer"
         #expect(try reply(to: .command(.mutation(.transaction(flush)))) == .failed(.keysSpanShards(text)))
@@ -325,7 +326,8 @@ import Testing
         #expect(world.replies == [.failed(.unavailable("no leader"))])
     }
 
-    /// The former shard has handed the keys over, and the replica here has not applied yet that they come. It finds nothing, and refuses nothing.
+    /// The source shard has handed the keys over, but the local replica of the target has not yet applied the start of the transfer. It
+    /// would find nothing, without refusing the read.
     @Test(arguments: [false, true]) func aLocalReadWaitsUntilTheKeysAreHere(isScan: Bool) throws {
         try low.table.run(.write(Append(key: bytes("m"), value: bytes("kept"))))
         try takeUpMap()

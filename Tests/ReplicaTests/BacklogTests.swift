@@ -6,7 +6,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// A node's writes to a leader that the test plays.
+/// Tests a node's writes to a leader that the test simulates.
 @Suite struct BacklogTests {
     @Test(arguments: [false, true]) func aTimeoutCountsFromTheLastAnswerBeforeItsCommand(areDeferred: Bool) throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))

@@ -15,7 +15,7 @@ import Testing
         return shard
     }
 
-    /// Takes about 6 s. Returns up to where the log is given up.
+    /// Writes twice and compacts the log, which takes about 6 s. Returns the slot up to which the log is compacted.
     private func writeAndCompact(_ shard: LoneShard) -> Slot {
         for _ in 0..<2 { _ = shard.ask(.write(SetString(key: [1], value: [2]))) }
         shard.tell(.tableDurable(upTo: shard.server.report.chosenUpTo))

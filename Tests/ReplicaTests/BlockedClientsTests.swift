@@ -8,7 +8,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// Who may take an element, of those who wait for one.
+/// Tests which of the blocked clients may take an element.
 @Suite struct BlockedClientsTests {
     private final class Clients {
         let shard: LoneShard
@@ -63,7 +63,7 @@ import Testing
         clients.wait(200, for: "q")
         clients.run("RPUSH q 1")
         #expect(clients.told == [100])
-        // The element is spoken for until it is taken.
+        // The element stays reserved until it is popped.
         clients.run("RPUSH q 2")
         #expect(clients.told == [100, 200])
         clients.run("LPOP q")
@@ -152,7 +152,7 @@ import Testing
         #expect(clients.told == [1, 2])
     }
 
-    /// Who comes to a key with another kind of value is told so at once. Who waits already is not concerned.
+    /// A client that arrives at a key of the wrong type is told immediately. Clients that are already waiting are not affected.
     @Test func anotherKindOfValueIsNoElement() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")

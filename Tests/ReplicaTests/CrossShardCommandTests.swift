@@ -7,7 +7,7 @@ import DecreeSharding
 import Testing
 
 @Suite struct CrossShardCommandTests {
-    /// Plays both shards. The first prepare is queued for 20 s, and all are refused for a while after that.
+    /// Simulates both shards. The first prepare is queued for 20 s, and all prepares are refused for a while after that.
     private final class Shards: StandInShard, CrossShardPort, NodeDescriber {
         var featureLevel = FeatureLevel.newest.rawValue
         var refusedCount = 0
@@ -68,7 +68,7 @@ import Testing
         #expect(shards.refusedCount > 0 && shards.isAskedForRows)
     }
 
-    /// A script without keys prefetches the lowest key. Its shard is silent, so the script begins without it.
+    /// A script without keys prefetches the lowest key. That key's shard does not answer, so the script begins without it.
     @Test func theLateAnswerToAnAbandonedReadIsNotTakenForAnother() throws {
         let shards = Shards()
         shards.heldReads = []

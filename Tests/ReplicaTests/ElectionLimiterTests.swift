@@ -19,7 +19,7 @@ import Testing
         #expect(limiter.mayCampaign(preferredPeer: nil, leaderlessSince: .zero, at: at(1)))
     }
 
-    /// Leadership would have to move there soon.
+    /// Otherwise leadership would soon have to move to the preferred node.
     @Test func otherNodesLeaveElectionsToTheOneThatIsPreferred() {
         limiter.recordNodeStartup(took: .milliseconds(1000), at: at(1000))
         #expect(!limiter.mayCampaign(preferredPeer: other, leaderlessSince: at(1000), at: at(1499)), "it may still be opening its files")
@@ -67,7 +67,7 @@ import Testing
         #expect(leases.starvationBackoffFactor == (groupCount > 16 ? 8 : 1))
     }
 
-    /// A node that a quota stops for 90 ms at a time starves. One that takes a step every 10 ms is only busy.
+    /// A node that a CPU quota stops for 90 ms at a time is starved. One that takes a step every 10 ms is only busy.
     @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func aLateNodeStarvesOnlyIfItDoesNotRun(gap: Int64, starvation: Int64) throws {
         let clock = try LoneShard()
         let leases = SharedLeases(process: 1, backoffGroupCountThreshold: 0)

@@ -25,7 +25,7 @@ import Testing
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
     }
 
-    /// With nil the second leader is silent.
+    /// If `second` is nil, the second leader does not answer.
     @Test(arguments: [false, true], [-1, 0, 1, nil] as [Int64?])
     func aClientIsNewUntilEachLeaderHasCheckedItsKeys(hasWaited: Bool, second: Int64?) throws {
         let shards = Shards()

@@ -37,21 +37,21 @@ import Testing
         #expect(replies == [.outcome(.integer(1)), .outcome(.integer(2))])
     }
 
-    /// Only the command that needs the higher level is refused, and not one that has come after it.
+    /// Only the command that needs the higher level is refused, and not the one after it.
     @Test func anOlderCommandBehindARefusedOneIsCarriedOut() throws {
         let shard = try LoneShard(supportedLevel: .v1)
         var replies: [ServiceReply] = []
         shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
         shard.run(for: .milliseconds(900))
         #expect(replies.isEmpty)
-        // The server has had no iteration since the group's time was over.
+        // The server has run no iteration since the wait for the group's level ended.
         shard.now = shard.now + .milliseconds(1_000)
         shard.server.execute(.mutation(.write(Increment(key: key, by: 1))), isLocal: false) { replies.append($0) }
         shard.run()
         #expect(replies == [.failed(.unavailable(text)), .outcome(.integer(1))])
     }
 
-    /// For `below`, a router would split `MGET` and answer `CROSSSHARD`.
+    /// After a `featureLevelNotReached` refusal, a router would split `MGET` and answer `CROSSSHARD`.
     @Test func aNewGroupThatLosesAMemberIsNotTakenForAnOldOne() throws {
         let world = World(seed: 42, cluster: ClusterSettings(), preferredLeader: NodeID(rawValue: 1))
         for machine in world.machines {

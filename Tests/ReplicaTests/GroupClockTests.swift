@@ -10,7 +10,7 @@ private let day: UInt64 = 86_400_000
 
     private func after(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
 
-    /// - Parameter clocks: What the wall clocks of the nodes show; nil for one that has said nothing.
+    /// - Parameter clocks: The nodes' wall clock readings; nil for a node that has reported none.
     private func clock(_ clocks: [UInt64?], at now: Instant) -> GroupClock {
         var clock = GroupClock()
         for (node, wall) in zip(nodes, clocks) {
@@ -36,7 +36,7 @@ private let day: UInt64 = 86_400_000
         #expect(clock.unixMilliseconds(at: after(505)) == 10 * day + 500)
     }
 
-    /// The promises have waited for a leader that was paused.
+    /// The readings are old because the promises were queued while the leader was paused.
     @Test func oldReadingsOfAllClocksDoNotMakeTheTimeLag() {
         var clock = clock([day + 600, day, day], at: after(0))
         clock.record(wallClock: Stamp(rawValue: day + 650), of: nodes[1], at: after(50))
@@ -60,7 +60,7 @@ private let day: UInt64 = 86_400_000
         #expect(clock([day, nil, nil], at: after(5)).unixMilliseconds(at: after(7)) == nil)
     }
 
-    /// Somebody has set two clocks by a day. Keys that live for a minute still live for a minute.
+    /// The wall clocks jump ahead by a day. Keys with a TTL of a minute still live for a minute.
     @Test func theTimeIsCorrectedSlowly() {
         var clock = clock([day, day, day], at: after(0))
         for second in 1...60 as ClosedRange<UInt64> {
@@ -71,7 +71,7 @@ private let day: UInt64 = 86_400_000
         #expect(clock.unixMilliseconds(at: after(60_000)) == day + 60_060)
     }
 
-    /// A follower may lead next. Keys that it lets live from its time on must not expire early by that of others.
+    /// A follower may become the next leader. TTLs that it sets from its own time must not expire early by the time of other nodes.
     @Test func aLateHeartbeatDoesNotSetTheTimeBack() {
         var clock = GroupClock()
         clock.adoptLeaderTime(Stamp(rawValue: day), at: after(0))

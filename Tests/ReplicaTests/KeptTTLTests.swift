@@ -6,7 +6,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// `SET … KEEPTTL` replaces a key that is no string.
+/// Tests `SET … KEEPTTL` on a key that is not a string.
 @Suite struct KeptTTLTests {
     private func expiry(after mutation: Mutation, at level: FeatureLevel) throws -> Outcome? {
         let shard = try LoneShard(supportedLevel: level)

@@ -4,7 +4,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// The leader's time changes while its table searches for expired keys. The table names each key only once.
+/// The leader's time changes while its table searches for expired keys. The table reports each key only once.
 @Suite struct KeyExpiryTests {
     private let shard: LoneShard
     private let key: [UInt8] = [7]
@@ -17,7 +17,7 @@ import Testing
 
     @Test func aLeaderThatHasForgottenTheTimeSearchesFromTheStart() throws {
         try beginSearch()
-        // The next heartbeat takes this for a pause of the machine. The iteration after it would find the time again.
+        // The next heartbeat treats this as a pause of the machine. The iteration after it would restore the group's time.
         shard.wallClockLead = .milliseconds(60_000)
         shard.now = shard.now + .milliseconds(1_000)
         shard.server.endEventLoopIteration()

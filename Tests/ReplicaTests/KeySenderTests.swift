@@ -10,8 +10,8 @@ import Testing
 struct KeySenderTests {
     private static let key = Array("m".utf8)
 
-    /// Elements of a deleted collection stay in the table for a while. They belong to no key.
-    /// Where many other keys have changed too, the key is read again before its former elements are through.
+    /// Elements of a deleted collection stay in the table for a while, and belong to no key. If many other keys have changed too, the key
+    /// is read again before all its old elements are sent.
     @Test(arguments: [0, 2_000]) func aRecreatedKeyGetsNothingOfItsFormerElements(otherKeys: Int) throws {
         let move = try Move()
         try move.source.run(.request("SADD ? ?", [Self.key], (0..<40).map { Array("old \($0)".utf8) }))
@@ -80,7 +80,7 @@ struct KeySenderTests {
         #expect(move.run { move.sender.replicatedStage == .finished })
     }
 
-    /// From then on nobody can write the keys until the rest is copied.
+    /// Once the handover begins, nobody can write the keys until the rest is copied.
     @Test func aLargeCollectionIsCopiedBeforeItsKeyIsHandedOver() throws {
         let move = try Move()
         try move.source.run(.request("SADD ? ?", [Self.key], (0..<40).map { Array("member \($0)".utf8) }))
@@ -134,7 +134,7 @@ struct KeySenderTests {
         }
     }
 
-    /// The receiver's clock is past the times that it has got, and the former shard renews them before they come.
+    /// The receiver's clock is past the expiry times that it received, and the source shard extends them before they are due there.
     @Test func whatHasExpiredIsUpToTheFormerShard() throws {
         let move = try Move()
         let fields = (0..<40).map { Array("field \($0)".utf8) }
@@ -156,7 +156,7 @@ struct KeySenderTests {
         #expect(try move.target.elements(of: Self.key) == after)
     }
 
-    /// The log of release 0.2.0 may say so. It ended every replica, again at each start.
+    /// A log of release 0.2.0 may contain these entries. They used to crash every replica, again at each start.
     @Test func expiryOfAHalfCopiedHashDoesNotTrap() throws {
         let move = try Move()
         let fields = (0..<3).map { Array("field \($0)".utf8) }
@@ -249,7 +249,7 @@ struct KeySenderTests {
         #expect(try move.target.table.answer(.modifiedSlots(keys: keys)) == seen)
     }
 
-    /// To copy the keys takes longer than writes may wait, and the writes that get through change them all again.
+    /// Copying the keys takes longer than writes may wait, and the writes that get through change them all again.
     @Test func keysThatAllChangeAfterEachHoldAreHandedOverAnyway() throws {
         let move = try Move()
         // Steps do not grow on such a link.
@@ -329,7 +329,7 @@ struct KeySenderTests {
         #expect(move.target.table.rows.allElements.count == 2_000)
     }
 
-    /// It is replaced while each step is sent, unless writes are held.
+    /// The collection is replaced while each step is sent, unless writes are delayed.
     @Test func aCollectionThatIsReplacedAgainAndAgainIsHandedOver() throws {
         let move = try Move()
         var last: UInt8 = 0
@@ -389,7 +389,7 @@ struct KeySenderTests {
         #expect(elements.map(\.value) == Array(repeating: [2], count: 30))
     }
 
-    /// A hold copies 50 elements, and 100 more follow it.
+    /// 50 elements are copied during each write delay, and 100 more are pushed after it.
     @Test(arguments: [true, false]) func aListThatOutrunsTheCopyIsHandedOverAnyway(isCapped: Bool) throws {
         // No step is quick enough to grow.
         let move = try Move(electionTimeout: .zero)
@@ -421,7 +421,7 @@ struct KeySenderTests {
         #expect(elements.map(\.value) == ((isCapped ? last - 2 : 1)...last).flatMap { Array(repeating: [$0], count: 100) })
     }
 
-    /// A new long command comes whenever the leader lets it.
+    /// A new long command starts whenever the leader allows it.
     @Test func longCommandsThatFollowEachOtherDoNotKeepTheKeys() throws {
         let move = try Move()
         try move.source.run(.write(SetString(key: Self.key, value: [1])))
@@ -461,7 +461,7 @@ struct KeySenderTests {
         #expect(move.run { !move.sender.refusesLocksOnMovingKeys } && move.now <= Instant.zero + .milliseconds(1_000))
     }
 
-    /// It was restored from a backup, for example.
+    /// The receiver was restored from a backup, for example.
     @Test func aShardThatServesKeysWithoutThisOneGetsNone() throws {
         let move = try Move()
         let other = KeyBounds(lower: Self.key, upper: nil)

@@ -3,7 +3,7 @@ import DecreeShardState
 import Testing
 
 @Suite struct LateClockResetTests {
-    /// After a restart, the table applies a reset when the leader has long taken its time from the wall clocks.
+    /// After a restart, the table applies a clock reset long after the leader took its time from the wall clocks.
     @Test func theShardsTimeDoesNotLag() throws {
         let shard = try LoneShard()
         shard.run()

@@ -29,11 +29,11 @@ final class MemoryView: RowsView {
     func withRows<Value>(_ body: (any ReadableRows) throws -> Value) throws -> Value { try body(readable()) }
 }
 
-/// A shard server whose ports are controlled by the test. Its group has either one member, which leads by itself, or three. In that case
-/// this is the first, and the test plays the others.
+/// A shard server whose ports are controlled by the test. Its group has either one member, which elects itself, or three. With three, this
+/// is the first member, and the test simulates the others.
 final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, NetworkPort, TimingPort {
     private(set) var server: ShardServer!
-    /// They outlive the server, as on a node.
+    /// The clients outlive the server, as on a node.
     private(set) var clients: ShardClients!
     private(set) var compactions: [(upTo: Slot, durable: Slot)] = []
     private(set) var snapshotCalls: [String] = []
@@ -44,7 +44,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     var rowsHash: TableHash?
     /// The number of entries in each batch that was handed to the table.
     private(set) var applied: [Int] = []
-    /// The commands among them, in their byte form.
+    /// The encoded commands in those batches.
     private(set) var commands: [[UInt8]] = []
     /// Called once, when the table has applied its next batch and the server does not know yet.
     var whileApplying: (() -> Void)?
@@ -61,7 +61,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// How far the wall clock is ahead of `now`.
     var wallClockLead = TimeSpan.zero
     var wallClockStamp: Stamp { Stamp(rawValue: UInt64((now + wallClockLead).nanoseconds / 1_000_000)) }
-    /// Each number is another one, and stands for the same election timeout.
+    /// Returns a different number each time, but all of them give the same election timeout.
     func random() -> UInt64 {
         randomCount += 1
         return 7 + randomCount * UInt64(DecreePaxos.Settings().electionJitter.nanoseconds)
@@ -154,7 +154,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         run()
     }
 
-    /// What runs a procedure for one key: the test answers with the number that the key is to have.
+    /// The running procedures, each on one key. The test finishes one with the key's new value.
     private(set) var running: [(key: [UInt8], found: FoundRow?, finish: (String) -> Void)] = []
 
     func finishProcedure(with number: String) {
@@ -162,21 +162,21 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         run(for: .milliseconds(0))
     }
 
-    /// If it is set, it carries out the procedures.
+    /// If set, this port runs the procedures.
     var procedurePort: (any ProcedurePort)?
 
     func runOnScriptThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void) {
         if let procedurePort { procedurePort.runOnScriptThread(work, completion: completion) } else { completion(work()) }
     }
 
-    /// As when the replica moves to another node.
+    /// Closes and drops the server, as when the replica moves to another node.
     func removeServer() {
         server.close()
         pending = []
         server = nil
     }
 
-    /// If it is set, procedures try it first.
+    /// If set, procedures try this engine first.
     var tableThreadEngine: (any BudgetedProcedurePort)?
     /// The sources of scripts that this node has, by their hashes.
     var scripts: [Bytes: Bytes] = [:]
@@ -246,9 +246,9 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         }
     }
 
-    /// All that the table was handed.
+    /// All queries that were passed to the table.
     private(set) var queries: [Query] = []
-    /// If it is set, the test answers them.
+    /// If true, the test answers the reads.
     var holdsReads = false
     var answersInline = true
     private(set) var keptReadCounts: [Int] = []
@@ -269,7 +269,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         }
     }
 
-    /// The test answers them.
+    /// The long reads so far. The test answers them.
     private(set) var longReads: [Query] = []
 
     func readOnView(_ query: Query, at time: ReadTime) { longReads.append(query) }

@@ -6,13 +6,13 @@ import DecreeShardState
 import DecreeSharding
 import Testing
 
-/// Both shards are tables in memory. Each thing that the sender asks for waits until the test lets it happen.
+/// Moves keys between two shards that are in-memory tables. Each request of the sender waits until the test runs it.
 final class Move: TimingPort {
     private static let receiver = ShardID(name: "new")
 
     var source = ShardTable()
     var target = ShardTable()
-    /// The source before something was deleted, whose elements are still there.
+    /// The source table before a deletion. Reads still find the deleted elements in it.
     var deleted: ReferenceTable?
     private(set) var sender: KeySender!
     private var pending: [() -> Void] = []
@@ -24,7 +24,7 @@ final class Move: TimingPort {
     var transactionsEndAt = Instant.zero
     var hasLongScript = false
     var now = Instant.zero
-    /// Of the link to the receiver, which is then 100 ms away.
+    /// The bandwidth of the link to the receiver. If set, each write also takes 100 ms.
     var bytesPerMillisecond: Int64?
 
     init(elementsPerBatch: Int = 10, electionTimeout: TimeSpan = .milliseconds(300)) throws {
@@ -59,7 +59,7 @@ final class Move: TimingPort {
 
     var isIdle: Bool { pending.isEmpty && sender.deadline == .distantFuture }
 
-    /// Lets one thing happen after the other until `isReached`, or for a bounded number of steps.
+    /// Runs pending events one at a time until `isReached`. Returns false if that takes more than `steps`.
     func run(steps: Int = 1_000, until isReached: () throws -> Bool) rethrows -> Bool {
         for _ in 0..<steps {
             if try isReached() { return true }

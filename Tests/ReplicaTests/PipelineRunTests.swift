@@ -24,11 +24,11 @@ private final class FourShards: CrossShardPort, NodeDescriber {
     private var router: Router?
     private(set) var now = Instant.zero
     private(set) var succeeded: [Int: Bool] = [:]
-    /// Its requests time out.
+    /// The index of a shard whose requests time out.
     var lostShard: Int?
-    /// A prepare with this key is refused at once.
+    /// A prepare with this key is refused immediately.
     var refusedKey = ""
-    /// A read of this key times out in a shard that answers.
+    /// A read of this key times out, though its shard is reachable.
     var busyKey = ""
 
     /// Returns what the shards are asked in each round trip, without decisions and the checks of reads.

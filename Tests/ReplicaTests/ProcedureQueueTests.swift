@@ -9,7 +9,7 @@ import Testing
 @Suite struct ProcedureQueueTests {
     private let procedure = Mutation.procedure(Procedure(requests: [CopiedArguments([[1]])], keys: [[7]]))
 
-    /// Shows the table's number, and counts the answers to procedures.
+    /// Sends procedures and collects their replies. `found` is the value that the running procedure read.
     private final class Client {
         let shard: LoneShard
         var replies: [ServiceReply] = []

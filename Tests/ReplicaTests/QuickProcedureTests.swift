@@ -8,7 +8,7 @@ import DecreeShardState
 import DecreeSharding
 import Testing
 
-/// Scripts without Lua. Each answers what it has found at its key: a string, the length of a collection, or "-".
+/// Scripts without Lua. Each returns what it found at its key: a string, the length of a collection, or "-".
 struct Scripts: BudgetedProcedurePort {
     func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult? {
         let name = String(decoding: procedure.requests[0].all[0], as: UTF8.self)
@@ -75,7 +75,7 @@ private final class Leader {
         shard.run(for: .milliseconds(0))
     }
 
-    /// The command only enters the queue.
+    /// Queues the command without running the event loop.
     func receive(_ mutation: Mutation, _ sequence: UInt64, after previous: UInt64, answeredBelow: UInt64 = 2) {
         let command = SessionCommand(
             session: remote, sequence: sequence, answeredBelow: answeredBelow, previous: previous, mutation: mutation)
@@ -206,7 +206,7 @@ private final class Leader {
         #expect(leader.replies == ["OK", "1", "2"])
     }
 
-    /// Another leader's time may be a little behind.
+    /// Another leader's time may be slightly behind, so the key might not have expired there.
     @Test func aScriptThatFindsAKeyExpiredBeforeTheLogSaysSoNeedsAnEntry() throws {
         let leader = try Leader()
         leader.send(.request("SET brief 1 PX 5"))
@@ -280,7 +280,7 @@ private final class Leader {
         #expect(leader.outcomes(200) == [.integer(200)])
     }
 
-    /// A transaction has locks here, so its next lock passes the script's claim.
+    /// The transaction already holds locks here, so its next lock overtakes the script's claim.
     @Test func aCommandWaitsForAScriptBeforeItThatWasOvertaken() throws {
         let leader = try Leader()
         let id = TransactionID(number: 1, coordinator: 7)
@@ -308,7 +308,7 @@ private final class Leader {
         #expect(leader.replies == ["-", "1", "2"] && leader.outcomes(3) == [.done] && leader.shard.running.isEmpty)
     }
 
-    /// The scripts need many jobs, and the second lock would pass those that one job leaves.
+    /// The scripts need many table jobs, and the second lock could overtake those that are left after one job.
     @Test(arguments: ["k", "alias of k"]) func noLockPassesScriptsThatHaveWaited(declared: String) throws {
         var limits = ShardLimits()
         limits.procedureInstructionsMax = 2000

@@ -5,7 +5,7 @@ import DecreeShardState
 import DecreeSharding
 import Testing
 
-/// What another event loop would read under a leader's published lease. It may look between any two events of the leader's loop.
+/// Tests what another event loop would read under a leader's published lease. It may read between any two events of the leader's loop.
 @Suite struct ReadLeaseTests {
     private final class PointRecorder: InlineTable {
         var point: InlineReadRequirements?

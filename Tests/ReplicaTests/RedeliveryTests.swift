@@ -30,7 +30,7 @@ import Testing
         return rows
     }
 
-    /// Of each pending entry how often it was delivered, and whether it is idle.
+    /// Returns each pending entry's delivery count, and whether it is idle.
     private func pending(_ shard: LoneShard) -> [String] {
         rows(shard, "XPENDING stream group - + 10").map { row in
             guard case .items(let parts) = row, case .integer(let idle) = parts[2], case .integer(let count) = parts[3] else { return "?" }

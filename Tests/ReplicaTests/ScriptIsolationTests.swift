@@ -11,7 +11,7 @@ private func push(_ key: String) -> Mutation { .request("RPUSH ? ?", [bytes(key)
 
 private func transaction(_ number: UInt64) -> TransactionID { TransactionID(number: number, coordinator: 7) }
 
-/// A leader whose scripts the test plays, one read at a time.
+/// A leader whose scripts the test simulates, one read at a time.
 private final class Leader: ProcedurePort {
     final class Run {
         let name: String
@@ -27,7 +27,7 @@ private final class Leader: ProcedurePort {
     let shard: LoneShard
     private var lastConnection: UInt64 = 100
     private(set) var current: Run?
-    /// The names of the commands that have their outcomes, in that order.
+    /// The names of the answered commands, in the order of their answers.
     private(set) var answered: [String] = []
     private(set) var outcomes: [String: Outcome] = [:]
     var scriptKillCallCount = 0
@@ -50,7 +50,7 @@ private final class Leader: ProcedurePort {
         current = Run(name: String(decoding: procedure.requests[0].all[0], as: UTF8.self), view: view, completion: completion)
     }
 
-    /// What the script's thread has yet to do.
+    /// The work that is pending on the script thread.
     var encoding: (() -> Void)?
 
     func runOnScriptThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void) {
@@ -93,7 +93,7 @@ private final class Leader: ProcedurePort {
         return outcome
     }
 
-    /// Nil if the script gets no answer.
+    /// Reads a key as the running script. Returns nil if the read fails.
     @discardableResult func find(_ key: String) -> [FoundRow?]? {
         guard let current else { return nil }
         do {
@@ -112,7 +112,7 @@ private final class Leader: ProcedurePort {
         settle()
     }
 
-    /// What the engine does once a read has got no answer.
+    /// Ends the run without a result, as the engine does after a failed read.
     func abandon() { current.take()?.completion(nil) }
 
     func giveUp() {
@@ -411,7 +411,8 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered.isEmpty)
     }
 
-    /// Each timed write makes the leader log its time, and that entry waits too. The leader's record of sessions is full several times on the way.
+    /// Each write with a TTL makes the leader log its time, and that entry waits too. The leader's record of sessions fills up several
+    /// times meanwhile.
     @Test func timedWritesOfManySessionsWaitForAScriptThatRunsAlone() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")

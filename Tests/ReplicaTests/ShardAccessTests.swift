@@ -297,7 +297,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         node.shard.setKeyChangeReporting(true)
         node.run(for: .milliseconds(10))
         #expect(node.takeSent().map(\.message) == [.changesWanted])
-        // What has changed before the first answer is unknown.
+        // Changes before the first answer are unknown.
         node.shard.received(.changes(number: 70, KeyChanges()), from: n2)
         node.shard.received(.changes(number: 71, change), from: n2)
         node.shard.received(.changes(number: 71, KeyChanges()), from: n2)
@@ -353,7 +353,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         _ = shard.ask(addition)
         let all = shard.sent.compactMap { if case .changes(let number, let changes) = $0.message { (number, changes) } else { nil } }
         #expect(all.last?.1?.changes.map(\.key) == [[5]] && all.last?.0 == first[0].0 + 1)
-        // Nobody asks any more.
+        // The subscription is not renewed.
         shard.run(for: .milliseconds(20_000))
         _ = shard.ask(addition)
         #expect(shard.sent.count { if case .changes = $0.message { true } else { false } } == all.count)

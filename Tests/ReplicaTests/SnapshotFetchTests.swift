@@ -13,7 +13,7 @@ struct SnapshotFetchTests {
     private var fetch = SnapshotFetch(supportedFeatureLevel: .newest, isWitness: false)
     private var now = Instant.zero
 
-    /// Ten full pieces and a short one.
+    /// Ten full chunks and a short one.
     private static let byteCount = 10 * size + 7
 
     private func chunk(_ number: UInt64, hash: UInt64 = 77) -> SnapshotChunk {

@@ -31,7 +31,8 @@ struct StorageMailboxTests {
         #expect(count == 2)
     }
 
-    /// A start opens all replicas before it makes their servers. Some have rolled their tables forward by then, and say so only once.
+    /// At startup, a node opens all replicas before it creates their servers. Some have rolled their tables forward by then, and report
+    /// that only once.
     @Test func whatComesBeforeItsReplicaIsKept() {
         mailbox.post(applied(1), fromShard: 0)
         mailbox.post(applied(1), fromShard: 1)

@@ -28,7 +28,7 @@ final class Machine {
 
     var isUp: Bool { life != nil }
 
-    /// Release 0.1.0 draws none.
+    /// The random number of the next boot. Release 0.1.0 uses none, which is 0.
     var startNumber: UInt32 = 0
 
     func start() {

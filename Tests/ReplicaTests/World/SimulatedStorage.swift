@@ -6,7 +6,7 @@ import DecreeRows
 import DecreeShardState
 import DecreeVirtualWorld
 
-/// Simulates a thread that does one piece of work after the other. Each takes some virtual time.
+/// Simulates a thread that runs one job at a time. Each job takes some virtual time.
 private final class Worker {
     unowned let life: Life
     private let delay: () -> TimeSpan
