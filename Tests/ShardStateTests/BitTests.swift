@@ -4,7 +4,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// Compares with a value that is an array of bits.
+/// Compares the bit commands with a model that stores a value as an array of bits.
 @Suite struct BitTests {
     private static let key = bytes("a")
 
@@ -37,7 +37,7 @@ import Testing
             let range = Span(
                 from: Int64.random(in: -reach...reach, using: &random), through: Int64.random(in: -reach...reach, using: &random),
                 unit: unit)
-            // `BITPOS` alone looks at such a range if both of its ends are before the value.
+            // Only `BITPOS` searches a reversed range whose ends both lie before the value.
             let isReversed = range.from < 0 && (range.through ?? 0) < 0 && range.from > range.through ?? 0
             let table = try shard(value).table
             let bits = bits(of: value)

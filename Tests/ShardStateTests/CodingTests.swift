@@ -25,7 +25,7 @@ import Testing
         .compareTables(slot: 65_536, hash: .max), .compareRows(slot: 65_537, hash: 1),
     ]
 
-    /// Those of feature level 2 on values and pairs of keys.
+    /// The mutations of feature level 2 on values and pairs of keys.
     private static let newer: [Mutation] = [
         .incrementDecimal(key: bytes("a"), by: bytes("-1.5"), resultBytesMax: 9),
         .write(SetStrings(pairs: [], onlyIfAbsent: true)),

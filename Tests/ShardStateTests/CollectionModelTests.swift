@@ -4,7 +4,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// Random commands on collections, beside Swift's own types.
+/// Runs random commands on collections, and compares the results with Swift's own collections.
 @Suite struct CollectionModelTests {
     private func ask(_ shard: Shard, _ line: String, _ rest: [Bytes] = []) throws -> Outcome {
         try shard.table.answer(.request(line, rest))
@@ -81,7 +81,7 @@ import Testing
                 let taken = flag == 1 ? model.popLast() : model.isEmpty ? nil : model.removeFirst()
                 let expected = taken.map { Outcome.items([.integer(0), .values([bytes($0)])]) } ?? .items([])
                 #expect(try run(&shard, flag == 1 ? "RPOP k 1" : "LPOP k 1") == expected, place)
-            // Always before the same element, so that the room between two places runs out.
+            // Always inserts next to the same element, so that the gap between two positions runs out.
             case 6...8:
                 let pivot = model.firstIndex(of: "7")
                 if let pivot { model.insert(item, at: pivot + Int(flag)) }
@@ -175,13 +175,13 @@ import Testing
         let question = try Query.request("HPTTL h FIELDS 1 a")
         #expect(try shard.table.answer(question, at: 1_100) == .integers([400]))
         #expect(try shard.table.answer(.read(GetTimeToLive(key: Self.key, isInstant: true))) == .integer(-1))
-        // The row is to be looked at when the first field expires.
+        // The row's expiry time is that of the first field to expire.
         #expect(shard.table.rows.row(of: Self.key)?.expiresAt == 1_500)
         try shard.run(.write(Expire(key: Self.key, .until(20_000), condition: .always)), at: 1_400)
         #expect(try shard.table.answer(.read(GetTimeToLive(key: Self.key, isInstant: true))) == .integer(20_000))
         #expect(shard.table.rows.row(of: Self.key)?.expiresAt == 1_500)
 
-        // Nobody has removed it yet, and it does not count any more.
+        // The expired field is not removed yet, but is no longer visible.
         try shard.run(.write(Expire(key: bytes("other"), .until(5), condition: .always)), at: 1_600)
         #expect(try ask(shard, "HLEN h") == .integer(2))
         #expect(try ask(shard, "HMGET h a c") == .values([nil, bytes("3")]))
@@ -193,7 +193,7 @@ import Testing
         #expect(shard.table.rows.allElements.count == 2)
     }
 
-    /// Most fields are due, and nobody has removed them yet.
+    /// Most fields have expired, but are not removed yet.
     @Test func onlyLivingFieldsAreDrawn() throws {
         var shard = try Shard()
         let names = (0..<1_000).map { "f\($0)" }
@@ -210,7 +210,7 @@ import Testing
         }
     }
 
-    /// Each replica draws for itself when it applies the command.
+    /// Each replica picks the members itself when it applies the command.
     @Test func allReplicasDrawTheSameMembers() throws {
         let drawn = try (0..<3).map { _ in
             var shard = try Shard()

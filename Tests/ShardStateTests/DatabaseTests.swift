@@ -45,7 +45,7 @@ private let last = Database(15) ?? .first
             let place = Int.random(in: 0..<3, using: &random)
             var twin = random
             let (database, mutation) = (databases[place], random.mutation())
-            // Slots differ, and so does what has been watched.
+            // Transactions are skipped: the shards' slots differ, and so do the watched versions.
             if case .transaction = mutation { continue }
             let isEmptied = mutation == .write(Flush())
             let outcome = try shared.run(isEmptied ? .write(Flush(database: database)) : twin.mutation(in: database))

@@ -25,7 +25,7 @@ import Testing
         #expect(try shard.table.answer(.count) == .integer(0))
     }
 
-    /// A lock that was not released can be taken at once, though nobody has deleted its row yet.
+    /// An expired lock can be taken immediately, though its row is not deleted yet.
     @Test func anExpiredKeyIsAbsentForConditions() throws {
         var shard = try Shard()
         try shard.run(set("lock", .milliseconds(100), .ifAbsent), at: 1_000)
@@ -83,7 +83,7 @@ import Testing
 
     struct ConditionCase: Sendable {
         let condition: ExpiryCondition
-        /// Whether it holds for a key without a time, with an earlier one, and with a later one.
+        /// Whether the condition holds for a key without a TTL, with a shorter one, and with a longer one.
         let holds: [Bool]
     }
 

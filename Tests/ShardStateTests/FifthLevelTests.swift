@@ -4,7 +4,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// Answers that are much larger than their requests, and names that go on after bytes 0xFF.
+/// Tests answers that are much larger than their requests, and names that continue after 0xFF bytes.
 @Suite final class FifthLevelTests {
     private var table: ReferenceTable
     private static let names = (1...300).map { "\($0)" }.joined(separator: " ")
@@ -20,7 +20,7 @@ import Testing
         return try table.apply(bytes: command.bytes, slot: slot, stamp: 1_000)
     }
 
-    /// Makes what the command reads: 300 values of 2 KiB.
+    /// Creates the data that the command reads: 300 values of 2 KiB.
     private func fill(for line: String) throws {
         let long = Bytes(repeating: 120, count: 2048)
         try apply(.request("XGROUP CREATE x g 0 MKSTREAM"))
@@ -49,7 +49,7 @@ import Testing
         "XREAD COUNT 5 STREAMS x x x x x x x x 0 0 0 0 0 0 0 0",
     ]
 
-    /// Reading all values would be more work than the rows allow.
+    /// Reading all values would exceed the work limit.
     @Test(arguments: reads + writes) func aCommandStopsWhenItsAnswerIsTooLarge(line: String) throws {
         try fill(for: line)
         var rows = StagedRows(over: table.rows, limit: WorkLimit(800))

@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    /// `FLUSHALL` is for keys.
+    /// `FLUSHALL` deletes only keys.
     @Test func librariesOutliveTheKeys() throws {
         var shard = try Shard()
         try shard.run(.changeLibraries(.load([library("a", "f")], .append)))

@@ -10,7 +10,7 @@ private let transaction = TransactionID(number: 1, coordinator: 7)
 /// A shard with one client's pipeline, and a transaction across shards that has locked the key `k`.
 private struct PipelinedShard {
     private(set) var table = ReferenceTable()
-    /// The sequences of the commands that have waited and ended, in that order, with their outcomes.
+    /// The sequence numbers and outcomes of the deferred commands, in the order in which they finished.
     private(set) var late: [(sequence: UInt64, outcome: Outcome)] = []
     private var slot: UInt64 = 0
     private(set) var pipeline: [CommandID] = []
@@ -33,7 +33,7 @@ private struct PipelinedShard {
         return outcome
     }
 
-    /// The next command of the pipeline.
+    /// Sends the next command of the pipeline.
     @discardableResult mutating func send(_ mutation: Mutation) throws -> Outcome {
         defer { pipeline.append(CommandID(session: session, sequence: slot)) }
         return try apply(mutation, isOrdered: true, after: pipeline.last?.sequence ?? 0)

@@ -4,7 +4,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// A shard with a list `long` that no entry can search, and a list `medium` that one with its whole limit can.
+/// A shard with two lists: `long` is too long to search in one entry, and `medium` fits only within an entry's full work limit.
 private struct ShardWithLists {
     private(set) var table = ReferenceTable()
     private var slot: UInt64 = 0

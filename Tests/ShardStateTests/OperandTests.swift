@@ -42,7 +42,7 @@ import Testing
         """.split(separator: ", ").map(String.init)
 
     private static func filled() throws -> Shard {
-        // A small limit keeps the values short that extreme offsets make.
+        // A small limit keeps values short despite extreme offsets.
         var shard = try Shard(machine: StateMachine(valueBytesMax: 20_000))
         for line in [
             "MSET string text number 5", "PFADD counter a b", "HSET hash a 1 b text", "SADD set a b 1", "RPUSH list a b a 1",
@@ -113,7 +113,7 @@ import Testing
             if round.isMultiple(of: 2) {
                 lists.numbers = (0..<pick(Array(0..<10))).map { _ in pick(Self.extremes) }
             } else {
-                // Few lists decode whose numbers are all random.
+                // Lists whose numbers are all random rarely decode.
                 lists.numbers = lists.numbers.map { pick([$0, $0, $0, pick(Self.extremes)]) }
             }
             if pick([true, false]) { lists.strings = (0..<pick(Array(0..<5))).map { _ in pick(Self.items) } }
@@ -152,7 +152,7 @@ import Testing
             } else if !requested.isEmpty {
                 inputs = changedLists(of: try Lists(example), &random)
             } else {
-                // No request becomes this operation by itself, so it is tried on every kind of key.
+                // No request parses directly to this operation, so it is tried on every kind of key.
                 var lists = try Lists(blank)
                 for key in Self.keys {
                     lists.keys = Array(repeating: key, count: max(lists.keys.count, 1))
@@ -172,7 +172,7 @@ import Testing
                 #expect(again.isEqual(to: decoded), "\(decoded)")
                 var shard = fixture.shard
                 try run(decoded, on: &shard)
-                // What that has left is a key like any other.
+                // The resulting key has to work like any other.
                 if !requested.isEmpty { try run(example, on: &shard) }
                 #expect(try shard.run(.set("string", "text")) == .set(isApplied: true, previous: nil))
             }

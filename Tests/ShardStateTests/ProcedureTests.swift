@@ -5,7 +5,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// What the log gets of a script.
+/// Tests the log entries that a script produces.
 @Suite struct ProcedureTests {
     private func effects(_ expected: [ExpectedRow], _ mutations: Mutation...) -> Mutation {
         .transaction(
@@ -77,7 +77,7 @@ import Testing
         #expect(Mutation.getAndExpire(key: [1], .milliseconds(-5)).anchored(at: 1000) == .getAndExpire(key: [1], .until(995)))
     }
 
-    /// The leader puts the effects in its place. If it ever failed to, every replica would still do the same.
+    /// The leader replaces a procedure with its effects. If it ever failed to, all replicas would still behave the same.
     @Test func aProcedureInTheLogDoesNothing() throws {
         var shard = try Shard()
         let procedure = Procedure(requests: [CopiedArguments([bytes("SET"), bytes("a"), bytes("1")])], keys: [bytes("a")])

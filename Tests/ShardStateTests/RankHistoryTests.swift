@@ -9,7 +9,7 @@ import Testing
 /// rank index after each member, as earlier releases do. They must never change.
 @Suite struct RankHistoryTests {
     private static let key: Bytes = bytes("z")
-    /// A member's name decides of how many levels it is a boundary.
+    /// A member's name determines at how many levels of the rank index it is a boundary.
     private static let boundaries: [Bytes] = (0..<40_000).map { bytes("b\($0)") }.filter { Checksum.of($0).trailingZeroBitCount >= 6 }
     private static let highBoundaries: [Bytes] = boundaries.filter { Checksum.of($0).trailingZeroBitCount >= 12 }
 

@@ -7,14 +7,15 @@ import Foundation
 import NIOCore
 import Testing
 
-/// Ledgers hold the entries that a release wrote, and its replicas read what today's leaders write. So neither bytes nor effects may change.
+/// Ledgers hold the entries that a release wrote, and its replicas read what today's leaders write. So neither bytes nor effects may
+/// change.
 @Suite struct ReleasedEntryTests {
     /// A line of released-entries.txt.
     private struct Record {
         let line: Comment
         let database: Database
         let request: [Bytes]
-        /// With zeros as its session fields.
+        /// The encoded entry, with zeros in its session fields.
         let entry: Bytes
         let reply: Bytes
 
@@ -37,7 +38,7 @@ import Testing
             return try Bytes(parts[0].utf8) + parts.dropFirst().flatMap { try hex($0.prefix(2)) + Bytes($0.dropFirst(2).utf8) }
         }
 
-        /// What today's parser makes of the request, with the default limits, and with the clock and the seed that the release had.
+        /// Parses the request with today's parser, the default limits, and the clock and seed that the release had.
         func parsed(at time: UInt64) throws -> (command: Command, form: ReplyForm) {
             // After the seed of `SPOP` come two more numbers, the count of its strings, and the time.
             let seed = entry.dropLast(25).suffix(8).reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }

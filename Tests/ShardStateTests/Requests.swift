@@ -4,24 +4,24 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// The arguments of a request whose words have single spaces between them.
+/// Splits a request line into its arguments at the spaces.
 func words(_ line: String) -> [Bytes] { line.split(separator: " ").map { Bytes($0.utf8) } }
 
 extension Mutation {
-    /// The write that the words of `line` and then `rest` ask for.
+    /// Parses the words of `line`, followed by `rest`, as a write.
     static func request(_ line: String, _ rest: [Bytes] = []) throws -> Mutation {
         guard case .mutation(let mutation) = try Command(request: words(line) + rest) else { throw RequestError("\(line) is no write") }
         return mutation
     }
 
-    /// The same for the arguments of a test, where nothing may throw.
+    /// Like `request`, but traps on an error. It is for test arguments, where nothing may throw.
     static func literal(_ line: String) -> Mutation {
         do { return try request(line) } catch { preconditionFailure("\(line): \(error)") }
     }
 }
 
 extension Query {
-    /// The read that the words of `line` and then `rest` ask for.
+    /// Parses the words of `line`, followed by `rest`, as a read.
     static func request(_ line: String, _ rest: [Bytes] = []) throws -> Query {
         guard case .query(let query) = try Command(request: words(line) + rest) else { throw RequestError("\(line) is no read") }
         return query

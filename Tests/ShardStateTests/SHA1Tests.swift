@@ -2,7 +2,7 @@ import DecreeHashing
 import Testing
 
 @Suite struct SHA1Tests {
-    /// As `sha1sum` says. The lengths lie around the ends of a block.
+    /// The expected hashes come from `sha1sum`. The lengths lie around the block boundaries.
     @Test(arguments: [
         (0, "da39a3ee5e6b4b0d3255bfef95601890afd80709"), (1, "86f7e437faa5a7fce15d1ddcb9eaeaea377667b8"),
         (55, "c1c8bbdc22796e28c0e15163d20899b65621d65a"), (56, "c2db330f6083854c99d4b5bfb6e8f29f201be699"),

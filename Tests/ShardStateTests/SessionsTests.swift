@@ -109,7 +109,7 @@ import Testing
         #expect(try shard.send(.increment("n"), sequence: .max) == .failed(.sessionFull))
         #expect(try shard.send(.increment("n"), sequence: 7) == .integer(7))
         #expect(try shard.value("n") == applied)
-        // A refusal is not kept as an outcome. Once there is room, the same command applies.
+        // A refusal is not kept as an outcome. Once the session has capacity again, the same command applies.
         #expect(try shard.send(.increment("n"), sequence: limit + 1, answeredBelow: 2) == .integer(Int64(limit) + 1))
     }
 

@@ -42,7 +42,7 @@ import Testing
         var plain = try queue(of: 300)
         var staged = StagedRows(over: plain)
         for round in 0..<100 {
-            // What a copy takes is still there.
+            // Pops from a copy must not affect the original.
             var copy = staged
             for line in ["ZPOPMIN z", "ZPOPMIN z", "ZPOPMAX z", "ZPOPMAX z"] { try run(line, on: &copy) }
             for line in ["ZPOPMIN z", "ZPOPMAX z", "ZADD z \(round * 37 % 300) m\(round * 37 % 300)"] {

@@ -4,7 +4,7 @@ import DecreeRows
 import DecreeShardState
 
 extension SplitMix64 {
-    /// From few, so that they meet often.
+    /// Returns one of six keys, so that commands often use the same key.
     mutating func key(in database: Database = .first) -> [UInt8] { database.stored(bytes("key\(Int.random(in: 0..<6, using: &self))")) }
 
     mutating func value() -> [UInt8] {

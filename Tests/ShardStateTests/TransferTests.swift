@@ -82,7 +82,7 @@ import Testing
         #expect(try target.run(.set("m1", "too early")) == .failed(.keysElsewhere), "a claim does not end a copy")
     }
 
-    /// Replicas of release 0.2.0 can't apply them.
+    /// Replicas of release 0.2.0 can't apply these commands.
     @Test func whatIsNewNeedsTheThirdLevel() {
         let new: [TransferCommand] = [.claim(.all, isAwaited: false), .put(attempt: 1, []), .libraries(attempt: 1, .load([], .flush))]
         #expect(new.allSatisfy { Mutation.transfer($0).neededLevel == 3 })
@@ -105,7 +105,7 @@ import Testing
         }
     }
 
-    /// A new leader begins anew. What the one before it has sent, and still sends, must not count.
+    /// A new leader starts a new attempt. What the previous leader sent, and still sends, must not count.
     @Test mutating func anEarlierAttemptCantOpenTheShard() throws {
         let first = try begin()
         try target.run(.transfer(.prepare(attempt: first, Self.moved)))
@@ -122,7 +122,7 @@ import Testing
         #expect(try target.run(.transfer(.prepare(attempt: first, Self.moved))) == .failed(.transferOutdated))
     }
 
-    /// The leader may end after it has opened the other shard, and before anybody knows.
+    /// The leader may crash after it has opened the other shard, before anybody else knows.
     @Test mutating func aShardThatServesItsKeysKeepsThem() throws {
         let first = try begin()
         try target.run(.transfer(.prepare(attempt: first, Self.moved)))
@@ -141,7 +141,7 @@ import Testing
         #expect(try target.value("m1") == "of its own")
     }
 
-    /// The shards count their slots apart, and both may have written the key in the same one.
+    /// The shards number their slots independently, so both may have written the key at the same slot number.
     @Test mutating func aWatchedKeyThatMovesWithoutItsSlotCountsAsChanged() throws {
         let key = bytes("m1")
         guard case .integers(let slots) = try source.table.answer(.modifiedSlots(keys: [key])) else { return }
@@ -157,7 +157,7 @@ import Testing
         #expect(try target.run(.transaction(transaction)) == .transaction([.integer(1)]))
     }
 
-    /// Elements come in pieces, and change meanwhile. Its row sums up those that the shard has.
+    /// Elements arrive in chunks, and change meanwhile. The collection's row summarizes the elements that the shard has.
     @Test mutating func aCollectionComesInPieces() throws {
         try source.run(.request("SADD m3 x y z"))
         let attempt = try begin()
@@ -203,7 +203,7 @@ import Testing
         #expect(try [source, target].map { KeyCounts(try $0.table.answer(.keyCounts))?.entries[0].expiringKeys } == [0, 1])
         for transfer in source.table.machine.transfers.all { #expect(try KeyTransfer(bytes: transfer.bytes) == transfer) }
         try source.run(.set("b", ""))
-        // A new leader goes on.
+        // A new leader resumes the transfer.
         _ = try begin()
         #expect(try source.table.answer(.count) == .integer(2))
         #expect(try source.run(.transfer(.remove(receiver: Self.receiver, after: 500))) == .integer(0))

@@ -3,7 +3,7 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-/// One participant, and the outcomes that have come late.
+/// One participant shard, and the outcomes of its deferred commands.
 private struct Participant {
     private(set) var table = ReferenceTable()
     private(set) var late: [Outcome] = []

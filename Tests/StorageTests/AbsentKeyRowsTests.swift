@@ -6,7 +6,7 @@ import DecreeStorage
 import DecreeStorageFixtures
 import Testing
 
-/// `WATCH` outlasts a restart of the replicas.
+/// Tests that `WATCH` survives a restart of the replicas.
 @Suite struct AbsentKeyRowsTests {
     private let replicas = Replicas()
     private let versions = Query.modifiedSlots(keys: [bytes("kept"), bytes("written")])

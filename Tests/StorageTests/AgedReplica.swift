@@ -8,7 +8,7 @@ import DecreeStorageFixtures
 import Foundation
 import Testing
 
-/// The files of a group's single member at several moments of its life, with restarts, checkpoints and compaction between them.
+/// The files of a group's single member at several points in time, with restarts, checkpoints and compaction between them.
 struct AgedReplica {
     typealias Files = [String: Data]
 
@@ -40,7 +40,7 @@ struct AgedReplica {
         return limits
     }
 
-    /// Each step writes so many entries, and may end with a clean stop.
+    /// Each step writes `entries` entries, and ends with a clean stop if `stops` is true.
     init(steps: [(entries: UInt64, stops: Bool)]) throws {
         let replicas = Replicas(limits: Self.limits)
         let recorder = Recorder()
@@ -93,7 +93,7 @@ struct AgedReplica {
         return replicas
     }
 
-    /// Starts the replica, and returns the slot whose values it serves. A refusal is thrown.
+    /// Starts the replica, and returns the slot whose values it serves. Throws if the replica refuses to start.
     static func servedSlot(of replicas: Replicas) throws -> UInt64 {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)

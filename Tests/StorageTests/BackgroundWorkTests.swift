@@ -12,7 +12,7 @@ import Testing
 @Suite struct BackgroundWorkTests {
     private func pairs(_ count: Int, _ prefix: String) -> String { (0..<count).map { "\(prefix)\($0) v" }.joined(separator: " ") }
 
-    /// However far the quorum is, the leader gets at least these searches.
+    /// The leader gets at least these searches, however distant the quorum is.
     @Test(arguments: [false, true]) func writesPayForTheirExpiry(hasFields: Bool) throws {
         let table = try DrivenTable()
         table.replica.table.findExpiredKeys(at: table.time, includingReported: true)
@@ -37,7 +37,7 @@ import Testing
         #expect(table.recorder.seen.expiries.last?.expiredKeys?.count == KeyRemovalCost.keysPerLogEntryMax)
     }
 
-    /// Each mention becomes an entry, and all of them enter the log ahead of the clients' writes.
+    /// Each report of the key becomes an entry, and all of them enter the log ahead of the clients' writes.
     @Test func aKeyThatWasSkippedOftenIsRememberedOnce() throws {
         let table = try DrivenTable()
         table.replica.table.findExpiredKeys(at: table.time, includingReported: true)

@@ -14,7 +14,7 @@ import Testing
     let replicas = Replicas()
     let recorder = Recorder()
 
-    /// A replica with three keys. Its file was changed while it was closed, in a way that neither SQLite nor the sums notice.
+    /// A replica with three keys. Its file was changed while it was closed, in a way that neither SQLite nor the page checksums detect.
     private func changed(by sql: String) throws -> Replicas {
         let replica = try replicas.open(recorder)
         replica.ledger.commit(LedgerWrite(number: 1, entries: log(through: 4), chosenUpTo: Slot(4)))

@@ -54,7 +54,7 @@ import Testing
         #expect(replica.ledger.commitCount == before, "nothing is left to do")
     }
 
-    /// No commit comes that would bring a checkpoint.
+    /// No later commit triggers a checkpoint.
     @Test func whatAnIdleLedgerWritesReachesItsFile() throws {
         var limits = Self.limits()
         limits.ledgerFramesPerCheckpoint = 1

@@ -2,7 +2,7 @@ import DecreeStorage
 import Testing
 
 @Suite struct DiskPollBackoffTests {
-    /// For each admitted poll, whether it counted as progress. A nil is a page that has arrived.
+    /// Returns for each admitted poll whether it counted as progress. A nil in `pages` stands for a page that has arrived.
     private func progress(_ pages: [Int64?]) -> [Bool] {
         var backoff = DiskPollBackoff()
         return pages.compactMap { backoff.admitPoll(forPageAt: $0) ? backoff.isFirstPollForPage : nil }

@@ -7,7 +7,7 @@ import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures
 
-/// A replica's files, for which the test is the leader.
+/// A replica's storage, driven by the test in the role of the leader.
 final class DrivenTable {
     let recorder = Recorder()
     private(set) var replicas = Replicas()

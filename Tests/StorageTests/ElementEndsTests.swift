@@ -17,7 +17,7 @@ import Testing
         #expect(looks == 100 / SubkeyBoundsCache.removalsPerBoundsRefresh)
         #expect(ends.narrowedToBounds(all, of: 7) == ElementRange(from: place(96), to: place(200) + [0]))
         #expect(ends.narrowedToBounds(all, of: 8) == all)
-        // A range over other elements too ends where it did.
+        // A range that also covers other elements keeps its upper bound.
         #expect(ends.narrowedToBounds(ElementRange(from: [2], to: [4]), of: 7) == ElementRange(from: place(96), to: [4]))
         #expect(
             ends.narrowedToBounds(ElementRange(from: place(100), to: place(110)), of: 7) == ElementRange(from: place(100), to: place(110)))

@@ -9,7 +9,7 @@ import Testing
 @Suite struct FileLayerTests {
     let directory = TemporaryDirectory()
 
-    /// Writes so much that syncs come between the pieces, and then runs a checkpoint.
+    /// Writes so much that the VFS syncs between chunks, and then runs a checkpoint.
     @Test func whatIsWrittenInPiecesIsWhole() throws {
         let path = directory.path + "/paced.sqlite"
         let name = try #require(LayeredVFS.paced)
@@ -49,7 +49,7 @@ import Testing
         #expect(copy.tableFindings.map(\.message) == ["sound: applied up to 5, chosen up to 5"])
     }
 
-    /// Its cache is so small that a transaction writes frames before it commits, and never syncs.
+    /// Opens a connection that never syncs, and whose cache is so small that a transaction writes frames before it commits.
     private func spilling(_ path: String) throws -> Connection {
         let name: String = try #require(LayeredVFS.plain)
         let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: name)
@@ -93,7 +93,7 @@ import Testing
         var pace = WritePace(at: start)
         #expect(pace.rest(after: .milliseconds(1), at: start) == .milliseconds(3))
         #expect(pace.rest(after: .milliseconds(200), at: start) == WritePace.restMax)
-        // The writer for a slow disk has used up its total rest for this window, and continues without more.
+        // On a slow disk, the writer uses up its pause budget for this window, and continues without pauses.
         let rests = (0..<100).map { _ in pace.rest(after: .seconds(1), at: start + .seconds(4)) }
         #expect(rests.reduce(.milliseconds(13), +) == WritePace.restPerWindow)
         #expect(rests.last == .zero)

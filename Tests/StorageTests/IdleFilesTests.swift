@@ -50,7 +50,7 @@ import Testing
         for _ in 0..<6 { replicas.executor.runDelayed() }
         try rest()
         for path in [replicas.tablePath(), replicas.ledgerPath] { #expect(FileManager.default.contents(atPath: path + "-wal")?.count == 0) }
-        // As the last one to leave, the shell deletes the write-ahead log.
+        // As the last connection to close, the shell deletes the write-ahead log.
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "3")
         try write([set(4, "key4", "value4")])
         replica.table.read([.get(key: bytes("key2"))])

@@ -9,7 +9,7 @@ import Foundation
 import Synchronization
 import Testing
 
-/// What a table does on its caller's thread.
+/// Tests the work that a table does inline, on its caller's thread.
 @Suite struct InlineWorkTests {
     /// A thread that works only when it is told to.
     private final class HeldExecutor: StorageExecutor {
@@ -33,8 +33,8 @@ import Testing
     private let recorder = Recorder()
     private let thread = HeldExecutor()
 
-    /// The file has `key2` to `key100` and what `requests` write from slot 101 on. Memory has no key.
-    /// Inline reads leave the file alone, so they show what memory has. `WouldWaitTests` has the others.
+    /// Opens a table with an empty cache. Its file has `key2` to `key100`, and what `requests` write from slot 101 on. Inline reads do not
+    /// touch the file here, so they show what is in memory. `WouldWaitTests` covers those that do.
     private func open(
         budget: CacheBudget? = nil, requests: [String] = [], _ change: (inout StorageLimits) -> Void = { _ in }
     ) throws -> TableStore {
@@ -78,7 +78,7 @@ import Testing
     @Test func theCacheKeepsNoNamesOfExpiredKeys() throws {
         let table = try open(requests: ["SET brief 1 PX 1"])
         table.apply([entry(102, .removeExpired(keys: [bytes("brief")], skipsUsed: true)), entry(103, .request("DEL key2"))])
-        // Memory has the last batch in any case.
+        // The last batch stays in memory in any case.
         for slot: UInt64 in 104...106 {
             table.apply([set(slot, "key3", "new")])
             for _ in 0..<30 { thread.runDelayed() }
@@ -227,7 +227,7 @@ import Testing
 
     /// Whether memory holds all keys after they have been read.
     private func holdsAll(_ table: TableStore) -> Bool {
-        // Each review gives the rows some more of what the elements leave.
+        // Each round gives the row cache more of the memory that the element cache leaves unused.
         let counts = (0..<6).map { _ in
             thread.runDelayed()
             return (2...100).count { isReadAtOnce("key\($0)", "value\($0)", from: table) }
@@ -268,7 +268,7 @@ import Testing
         #expect(cached(2...51) == 0)
         #expect(cached(101...1500) == 0)
         #expect(cached(2...51) == 50)
-        // What is asked for again does get in.
+        // Keys that are read repeatedly do enter the cache.
         for number in 52...61 { for _ in 0..<8 { _ = cached(number...number) + cached(62...70) } }
         #expect(cached(62...70) > 4)
     }
@@ -314,7 +314,7 @@ import Testing
         for number in 50...52 { #expect(!isReadAtOnce("key\(number)", long, from: table)) }
     }
 
-    /// Whether the kernel gives the pages up depends on the file system. The answers don't.
+    /// Whether the kernel evicts the pages depends on the file system. The answers don't.
     @Test func rowsAreFoundInAFileThatTheKernelHasEvicted() throws {
         let value = String(repeating: "x", count: 2000)
         let table = try open(requests: (101...600).map { "SET key\($0) \(value)" }) { $0.pagesPerEventLoopReadMax = 16 }

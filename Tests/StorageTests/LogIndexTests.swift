@@ -3,7 +3,7 @@ import DecreeStorageFixtures
 import Foundation
 import Testing
 
-/// A damaged `-shm` changes no answer and loses no commit, also in a file without page sums, such as a ledger.
+/// A damaged `-shm` changes no answer and loses no commit, even in a file without page checksums, such as a ledger.
 @Suite struct LogIndexTests {
     enum Damage: CaseIterable {
         case hashSlots, pageNumbers, shiftedPages, halfCopied, allCopied, olderCopy, copyOfFormerLog
@@ -59,7 +59,7 @@ import Testing
     private func verdict() throws -> LogIndexVerdict { try Connection(path: path, access: .readOnly, busyTimeout: 0).auditLogIndex() }
 
     @Test(arguments: Damage.allCases, [true, false]) func nothingIsOutdatedOrLost(damage: Damage, readsFirst: Bool) throws {
-        // This connection keeps the index beyond the writer's end, as a shell does.
+        // This connection keeps the index alive after the writer closes, as a shell does.
         let holder = try Connection(path: path, access: .readWrite, busyTimeout: 0)
         do {
             let writer = try connect()
@@ -97,7 +97,7 @@ import Testing
         try fill(writer)
         try update(writer, causing: damage)
         let before = try [path, path + "-wal"].map(fileContents)
-        // Through some damage the shell can't read the schema.
+        // With some kinds of damage, the shell can't read the schema.
         _ = try? shell(path, "PRAGMA wal_checkpoint(PASSIVE); PRAGMA wal_checkpoint(TRUNCATE)")
         #expect(try [path, path + "-wal"].map(fileContents) == before)
         try writer.rebuildLogIndexIfDamaged()

@@ -41,7 +41,7 @@ import Testing
             EntryWriteTimes.FutureStampCorrection(correctedSlots: Slot(4)...Slot(4), correctedUnixMilliseconds: 8_000))
         var times = try written.entryWriteTimes()
         #expect(all.map(times.latestPossibleWriteTime) == [nil, 8_000, 8_000, nil])
-        // The same notes come of clocks that were behind for a moment.
+        // Clocks that were behind for a moment produce the same corrections.
         #expect(all.map(times.estimatedUnixMilliseconds) == [5_000, 90_000, 89_000, 8_000])
         times.isLastStampAheadOfNodeClocks = true
         #expect(all.map(times.estimatedUnixMilliseconds) == [5_000, 8_000, 8_000, 8_000])

@@ -28,7 +28,7 @@ import Testing
 
     private func command(_ mutation: Mutation) -> Command { .mutation(mutation) }
 
-    /// The slot of a fixture decides its time.
+    /// A fixture entry's time is derived from its slot.
     @Test(arguments: [
         "operation, key, value FROM log_entries WHERE kind = 'command'",
         "operation, key, value, round((julianday(expires_at) - 2440587.5) * 86400000) - 10 * slot FROM log_writes",

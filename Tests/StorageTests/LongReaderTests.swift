@@ -6,10 +6,10 @@ import DecreeStorageFixtures
 import Foundation
 import Testing
 
-/// A reader that stays must not fill the disk with a write-ahead log.
+/// A long-running reader must not make the write-ahead log fill the disk.
 @Suite struct LongReaderTests {
     let recorder = Recorder()
-    /// Its disk counts as short of space.
+    /// Replicas whose disk counts as low on space.
     let replicas: Replicas
     let roomy: Replicas
 

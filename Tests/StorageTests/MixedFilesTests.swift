@@ -7,7 +7,7 @@ import DecreeStorageFixtures
 import Foundation
 import Testing
 
-/// A start on files that do not belong together serves every acknowledged write, or refuses and leaves every byte.
+/// A replica that starts on mismatched files either serves every acknowledged write, or refuses to start and changes no byte.
 @Suite struct MixedFilesTests {
     private let past: AgedReplica
 
@@ -98,7 +98,7 @@ import Testing
         #expect(try start(AgedReplica.files(in: replicas.path), saying: "lacks slot \(last + 2)") == nil)
     }
 
-    /// When it leaves, the shell copies the frames before the bad one into the file, and deletes the `-wal`.
+    /// When it exits, the shell copies the frames before the bad one into the file, and deletes the `-wal`.
     @Test(arguments: [false, true]) func aShellThatMayWriteLosesNoCommit(isWALDamaged: Bool) throws {
         var files = past.moments[1].files
         var wal = try #require(files[AgedReplica.wal])
@@ -112,7 +112,7 @@ import Testing
         #expect(try start(AgedReplica.files(in: replicas.path)) == past.moments[1].lastSlot)
     }
 
-    /// Without the newest mark, a ledger's files may be those of an earlier moment in all that can be seen.
+    /// Without the newest end mark, a ledger's files may be indistinguishable from those of an earlier moment.
     @Test func randomMixesServeEverythingOrAreLeftAlone() throws {
         var counts: [String: Int] = [:]
         for seed in TestSeeds.some(60) {

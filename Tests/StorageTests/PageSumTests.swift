@@ -10,7 +10,7 @@ import DecreeStorageFixtures
 import Foundation
 import Testing
 
-/// No page of a table is used unchecked, and nothing but damage counts as damage.
+/// Tests that every page of a table is checked before use, and that only real damage is reported as damage.
 @Suite struct PageSumTests {
     let replicas: Replicas
     let recorder = Recorder()
@@ -164,7 +164,7 @@ import Testing
         let crashed = try crashAfter(sets("new"))
         let own = Recorder()
         let replica = try crashed.open(own)
-        // This connection keeps the damaged index beyond the replica's end.
+        // This connection keeps the damaged index alive after the replica closes.
         let holder = try Connection(path: crashed.tablePath(), access: .readOnly, busyTimeout: 0)
         try holder.execute("SELECT 1 FROM state")
         replica.table.read([.get(key: bytes("key100"))])
@@ -286,7 +286,7 @@ import Testing
         try reader.execute("COMMIT")
     }
 
-    /// That can happen while a table is being opened.
+    /// A shell can checkpoint while a table is being opened.
     @Test func aPageThatAShellHasCheckpointedIsNoMismatch() throws {
         try write(sets("new"))
         let file = try fileContents(table)
@@ -299,7 +299,7 @@ import Testing
         #expect(try connection.integer("SELECT * FROM mine") == 7)
     }
 
-    /// A read behind the file's end is empty on every kernel.
+    /// A read past the end of the file is empty on every kernel.
     @Test(.enabled(if: NonblockingReads.isAvailable)) func anEmptyReadThatMayNotWaitIsNoMismatch() throws {
         try write(sets("new"))
         let file = try fileContents(table)
@@ -391,7 +391,7 @@ import Testing
         #expect(try expectAll("new", in: replicas) == [])
     }
 
-    /// SQLite reports a read that fails there as damage.
+    /// SQLite reports a read that fails during its integrity check as damage.
     @Test func anInterruptionWithinSQLitesOwnCheckIsNoDamage() throws {
         try write(sets(String(repeating: "v", count: 3000)))
         unlink(table + "-sums")

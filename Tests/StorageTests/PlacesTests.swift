@@ -7,7 +7,7 @@ import Foundation
 import Synchronization
 import Testing
 
-/// Tests the log's places, which are reused for later rows.
+/// Tests the log's row IDs (the column `place`), which are reused for later rows.
 @Suite struct PlacesTests {
     let replicas = Replicas(limits: PlacesTests.limits())
     let recorder = Recorder()
@@ -144,7 +144,7 @@ import Testing
     ])
     func anAcceptedRowIsNeverTakenForOneThatIsLeftOver(damage: String, reason: String) throws {
         try reused().close()
-        // A crash leaves no note of where the log ends.
+        // A crash leaves no mark of where the log ends.
         try FileManager.default.removeItem(atPath: replicas.ledgerPath + "-end")
         _ = try sql(damage)
         try expectRefusal(reason)
@@ -236,7 +236,7 @@ import Testing
         #expect(replicas.executor.lastDelay.withLock { $0 } == .milliseconds(delay))
     }
 
-    /// While a log is busy, it writes over old rows. Once it rests, they only take room.
+    /// A busy log overwrites its old rows. Once the log is idle, they only take up space.
     @Test func aRestingLogKeepsFewOldRows() throws {
         let replica = try replicas.open(recorder)
         let entries = [opening] + (2...260).map { set($0, "a", "b") }

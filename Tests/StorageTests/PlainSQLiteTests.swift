@@ -10,7 +10,7 @@ import DecreeStorageFixtures
 import Foundation
 import Testing
 
-/// What the `sqlite3` shell finds in a replica's directory.
+/// Tests what the `sqlite3` shell finds in a replica's directory.
 @Suite struct PlainSQLiteTests {
     private let replicas = Replicas()
 

@@ -9,7 +9,7 @@ import DecreeStorageFixtures
 /// The same seed gives the same commands everywhere.
 struct RandomCommands {
     private var random: SplitMix64
-    /// Whether there are only commands that the first release has.
+    /// Whether to generate only commands that the first release has.
     private let isFirstRelease: Bool
 
     init(seed: UInt64, isFirstRelease: Bool = false) {
@@ -23,7 +23,7 @@ struct RandomCommands {
 
     mutating func number(below bound: Int) -> Int { random.number(below: bound) }
 
-    /// On few keys, so that they often have another kind of value, with few members or many.
+    /// Returns a random command on a collection, with few members or many. There are few keys, so a key often has the wrong type.
     private mutating func collectionCommand(_ stored: Key) -> Mutation {
         let (database, key) = (Database(of: stored), String(decoding: Database.name(of: stored), as: UTF8.self))
         let members = (0..<[1, 2, 5, 90][number(below: 4)]).map { _ in "m\(number(below: 400))" }

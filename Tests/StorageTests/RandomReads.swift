@@ -12,7 +12,7 @@ import Testing
 /// Short reads of the keys of `RandomCommands`. They fill a table's caches with ranges that overlap, touch and leave gaps.
 struct RandomReads {
     private var random: SplitMix64
-    /// How many reads the table has answered at once.
+    /// How many reads the table has answered inline.
     private(set) var briefCount: Int = 0
 
     init(seed: UInt64) { random = SplitMix64(seed: seed) }

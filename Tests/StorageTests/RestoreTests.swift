@@ -123,7 +123,7 @@ import Testing
         let place = try ReplicaDirectory(nodeDirectory: witness.directory.path, owner: witness.owner, createsReplicaAsWitness: true)
         let origin = try ReplicaRestore.restore(file, to: place, random: { 1 })
         #expect(try ReplicaRestore.restore(file, to: directory(full), random: { 2 }) == origin)
-        // This opens it as a node does whose cluster file names no witness.
+        // Opens the replica as a node would whose cluster file names no witness.
         let recorder = Recorder()
         let replica = try witness.open(recorder)
         #expect(replica.ledgerState.identity.incarnation.isWitness && replica.backgroundReplayLastSlot == Slot(20))

@@ -34,7 +34,8 @@ import Testing
         #expect(losses == TableLosses())
     }
 
-    /// These are the header, the pointer map, both, `migrations`, the roots of the keys and of their index, and several at once.
+    /// The pages are the header, the pointer map, both, `migrations`, the roots of the keys and of their index, and several of these
+    /// together.
     @Test(arguments: [[1], [2], [1, 2], [3], [5], [6], [1, 2, 3, 5]]) func pagesWithoutKeysCostNoKey(pages: [Int]) throws {
         let (losses, rows) = try salvage(pages.reduce(into: specimen.file) { $0.resetBytes(in: SalvageSpecimen.page($1)) })
         #expect(rows == specimen.rows)

@@ -54,7 +54,7 @@ import Testing
         #expect(try shell(replicas.tablePath(), "PRAGMA integrity_check") == "ok")
     }
 
-    /// The last process ended while it returned all pages at once.
+    /// The last process ended while it was returning all free pages in one step.
     @Test func aFileGetsItsUsualModeBack() throws {
         let replicas = makeReplicas(freePagesKept: 1024)
         try replicas.open().close()

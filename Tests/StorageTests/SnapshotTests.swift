@@ -74,7 +74,7 @@ import Testing
         #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.intact])
     }
 
-    /// The table that is made of it has to shrink in small steps again.
+    /// A table that is built from the snapshot has to shrink in small steps too.
     @Test func aSnapshotLeavesOutFreePagesAndKeepsItsMode() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 50, recorder, value: String(repeating: "v", count: 8000))
@@ -89,7 +89,7 @@ import Testing
         replica.close()
     }
 
-    /// The replica joined as a learner, became a voter, and then turned out to have lost its memory. Its old snapshot still names it as a
+    /// The replica joined as a learner, became a voter, and then turned out to have lost its state. Its old snapshot still names it as a
     /// learner, and must not make it a member again.
     @Test func anOwnSnapshotGivesNoPlaceBack() throws {
         let recorder = Recorder()
@@ -205,7 +205,7 @@ import Testing
         to.close()
         let received = Recorder()
         let again = try receiver.open(received, incarnation: 0xDEF)
-        // A piece that leaves a gap is not stored. The answer tells where to continue: after the last synced byte.
+        // A chunk that leaves a gap is not stored. The answer tells where to continue: after the last synced byte.
         again.snapshots.store(try chunk(from, sent, offer, offer.byteCount - 10))
         #expect(received.seen.storedUpTo == [16 * size])
         for offset in stride(from: 16 * size, to: offer.byteCount, by: Int(size)) {
@@ -227,7 +227,7 @@ import Testing
         var bytes = [UInt8](try fileContents(source.path + "/snapshots/20.sqlite"))
         let place = try #require(bytes.indices.first { bytes[$0...].starts(with: Array("value7".utf8)) })
         bytes[place] ^= 1
-        // Release 0.5.0 hashes what its disk has changed before. Then the checksums of the rows reveal the damage.
+        // Release 0.5.0 hashes a file that its disk may already have corrupted. Then the checksums of the rows reveal the damage.
         let hash = isHashKept ? offer.fileHash : Checksum.of(bytes)
         let to = try receiver.open(received, incarnation: 0xDEF)
         to.snapshots.store(SnapshotChunk(slot: 20, byteCount: UInt64(bytes.count), hash: hash, offset: 0, bytes: bytes))

@@ -5,7 +5,7 @@ import DecreeStorageFixtures
 import Foundation
 import Testing
 
-/// Tests what a ledger records about its own starts, and about those of its peers.
+/// Tests what a ledger records about its own boots, and about those of its peers.
 @Suite struct StartTests {
     let replicas = Replicas()
 
@@ -44,7 +44,7 @@ import Testing
         #expect(try shell(replicas.ledgerPath, "SELECT witness_id FROM older_copy") == "3")
     }
 
-    /// A ledger of release 0.1.0 only counts its starts.
+    /// A ledger of release 0.1.0 only counts its boots.
     @Test func anUpgradedLedgerHoldsWhatItHasCounted() throws {
         try replicas.open().close()
         try replicas.open().close()
@@ -55,7 +55,7 @@ import Testing
         #expect(try replicas.open(incarnation: 10).ledgerState.starts.count == 3)
     }
 
-    /// With a wrong number, an intact directory would be taken for an older copy, or an older copy would go unnoticed.
+    /// With a wrong number, an intact directory would be mistaken for an older copy, or an older copy would go unnoticed.
     @Test(arguments: ["starts", "peer_starts"]) func aChangedNumberIsFound(table: String) throws {
         let first = try replicas.open()
         first.ledger.commit(LedgerWrite(number: 1, peers: [PeerMemory(replica: identity(2, count: 5, number: 6), promised: .zero)]))

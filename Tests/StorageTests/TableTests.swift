@@ -291,7 +291,7 @@ import Testing
         #expect(try Sessions(records: table.sessions()) == reference.sessions)
     }
 
-    /// The ends of a collection are looked for anew once in many removals, and elements may come back outside of them.
+    /// A collection's cached bounds are refreshed only once in many removals, and elements may be added back outside of them.
     @Test(arguments: 1...4)
     func elementsAreTakenFromBothEndsAndPutBack(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
@@ -343,7 +343,7 @@ import Testing
         replica.close()
     }
 
-    /// Whoever asks gets each expired key once, in the order of their times, and hears when the next one expires.
+    /// The search returns each expired key once, in order of expiry, and reports when the next one expires.
     @Test(arguments: [65_536, 100]) func expiredKeysAreFound(unwrittenMax: Int) throws {
         var replicas = replicas
         replicas.limits.entriesPerBatchMax = unwrittenMax
@@ -385,7 +385,7 @@ import Testing
         #expect(recorder.seen.answers.last == .failed(.expiryPending))
     }
 
-    /// The leader before it may have found them, and not lived to delete them.
+    /// The previous leader may have found the keys, and crashed before it deleted them.
     @Test func aNewLeaderFindsAllExpiredKeys() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
@@ -395,7 +395,7 @@ import Testing
         #expect(recorder.seen.expiries.suffix(3).map(\.expiredKeys) == [[bytes("k")], [], [bytes("k")]])
     }
 
-    /// The shard that serves a key may have renewed its time.
+    /// The shard that serves a key may have extended its TTL.
     @Test func aKeyExpiresOnlyWhileItIsServed() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
@@ -414,7 +414,7 @@ import Testing
         #expect(recorder.seen.expiries.last?.expiredKeys == [])
     }
 
-    /// The hash lives on, and is no string. Its row is in the file alone.
+    /// The hash still exists, and is not a string. Its row is only in the file.
     @Test func aHashOutlivesItsFirstField() throws {
         var replicas = replicas
         replicas.limits.entriesPerBatchMax = 1
@@ -428,7 +428,7 @@ import Testing
         #expect(recorder.seen.answers.last == .failed(.wrongKind))
     }
 
-    /// The log says nothing of the key's time yet. Another leader, with a clock that is behind, would still find the key.
+    /// The log's time has not reached the key's expiry yet. Another leader, with a clock that is behind, would still find the key.
     @Test func aLeaderDoesNotAnswerBeforeTheLogSaysThatAKeyHasExpired() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
@@ -448,7 +448,7 @@ import Testing
         #expect(recorder.seen.answers.suffix(2) == [.value(nil), .value(bytes("value"))])
     }
 
-    /// What collections answer, and what their elements are.
+    /// Queries that read these keys as each type of collection.
     private static func questions(_ keys: [[UInt8]]) -> [Query] {
         keys.flatMap { key in
             [

@@ -9,7 +9,7 @@ import Testing
 @Suite struct TemplateTests {
     let replicas = Replicas()
 
-    /// A file that is there, but has no schema, gets each migration.
+    /// An existing file without a schema gets every migration.
     @Test func aCopyIsWhatTheMigrationsMakeOfAnEmptyFile() throws {
         let migrated = Replicas()
         try FileManager.default.createDirectory(atPath: migrated.path, withIntermediateDirectories: true)

@@ -40,7 +40,8 @@ struct UnhashedRowsTests {
         }
     }
 
-    /// `decree trust` names the slot of a snapshot: its maker has taken a batch there, and the others were asked for it.
+    /// `decree trust` names the slot of a snapshot. The replica that made the snapshot took a batch at that slot, and the others were asked
+    /// for their hash there.
     @Test func theSlotsOfSnapshotsOutliveTheirStrings() throws {
         var replicas = Replicas()
         replicas.limits.bytesPerBatchMax = 50_000

@@ -69,7 +69,7 @@ import Testing
     }
 }
 
-/// A VFS above Decree's own that writes each new frame in its own way, whichever way the installed library has.
+/// A VFS on top of Decree's own that writes each new frame in the given order, whatever order the installed SQLite uses.
 enum WriteOrder: CaseIterable, Sendable {
     case headerFirst, pageFirst, alternating, atOnce, backwardsInSmallWrites, withoutLastByte
 
@@ -86,7 +86,7 @@ enum WriteOrder: CaseIterable, Sendable {
         var held: (bytes: [UInt8], offset: Int64)?
     }
 
-    /// By the address of SQLite's file.
+    /// The write-ahead logs, keyed by the address of SQLite's file.
     private static let logs = Mutex<[Int: Log]>([:])
     private static let frameBytes = 4120
 
