@@ -36,7 +36,7 @@ private final class Certificates: Sendable {
         return try Encryption(settings, folder: folder, node: node)
     }
 
-    /// The certificate of one node under the name of another.
+    /// Replaces the certificate and key of `name` with those of `other`.
     func give(_ name: String, the other: String) throws {
         for suffix in ["pem", "key"] {
             try FileManager.default.removeItem(atPath: "\(folder)/\(name).\(suffix)")
@@ -83,7 +83,7 @@ private final class Certificates: Sendable {
         }
     }
 
-    /// Two nodes of a cluster that changes over: one does not encrypt yet, or both may still do without.
+    /// Two nodes of a cluster that is switching to encryption: one does not encrypt yet, or both still accept plain text.
     @Test(arguments: [(true, false), (false, true), (true, true)]) func aClusterChangesOverNodeByNode(first: Bool, second: Bool)
         async throws
     {
@@ -93,7 +93,7 @@ private final class Certificates: Sendable {
         }
         try await pair(try await loopbackCluster(), encryptions[0], encryptions[1], exchange)
         if first, second {
-            // One needs encryption by now.
+            // Now one node requires encryption.
             let strict = try certificates.encryption(of: "node2")
             try await pair(try await loopbackCluster(), encryptions[0], strict, exchange)
         }
@@ -144,7 +144,7 @@ private final class Certificates: Sendable {
         try await expectRefusal(.certificate, "has expired, on ", try expired.encryption(of: "node1"), try expired.encryption(of: "node2"))
     }
 
-    /// It knows the cluster's authority, so it has nothing to refuse itself.
+    /// The node also trusts the cluster's authority, so it has no reason to refuse its peer.
     @Test func aNodeIsToldThatItsCertificateIsRefused() async throws {
         let (certificates, others) = (try Certificates(), try Certificates())
         let authorities = try [others, certificates].map { try String(contentsOfFile: $0.folder + "/authority.pem", encoding: .utf8) }
@@ -159,7 +159,7 @@ private final class Certificates: Sendable {
         let first = try certificates.encryption(of: "node1")
         try certificates.give("node2", the: "node3")
         #expect(throws: EncryptionProblem.self) { try certificates.encryption(of: "node2") }
-        // The certificate's owner has a cluster file in which he is node 2.
+        // The certificate's owner has a cluster file in which it is node 2.
         let description = try await loopbackCluster(nodes: 3)
         let third = try certificates.encryption(of: "node3")
         let node = try await RunningNode(description, id(1), on: MultiThreadedEventLoopGroup.singleton.next(), encryption: first)

@@ -25,7 +25,7 @@ import Testing
         try await eventually("\(node.node) reaches \(peer) by \(path)") { try await node.status(of: peer).path == path }
     }
 
-    /// Before that, a message may be lost together with a failed attempt to connect.
+    /// Waits until the stream is connected. Before that, a message may be lost together with a failed attempt to connect.
     private func waitForStream(from node: RunningNode, to peer: NodeID) async throws {
         try await eventually("\(node.node) is connected to \(peer)") { try await node.status(of: peer).isConnected }
     }

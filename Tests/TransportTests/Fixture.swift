@@ -116,8 +116,8 @@ final class RunningNode: Sendable {
 }
 
 extension TransportLimits {
-    /// Fast probes, so that tests need not wait for them. On a busy machine a peer may be silent for long. Its
-    /// stream stays open, since closing it loses what waits, and its messages stay with the protocol that the test expects.
+    /// Limits with fast probes, so that tests need not wait for them. On a busy machine a peer may be silent for long. Its stream stays
+    /// open, since closing it loses queued messages, and its messages stay with the protocol that the test expects.
     static var quick: TransportLimits {
         var limits = TransportLimits()
         limits.probeInterval = .milliseconds(20)

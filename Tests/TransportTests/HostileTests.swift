@@ -61,7 +61,7 @@ import Testing
         try await node.stop()
     }
 
-    /// The namesake has the number of a peer that is down, or of a node that has been removed.
+    /// The namesake belongs to another cluster of the same name. It has the ID of a peer that is down, or of a node that was removed.
     @Test(arguments: [2, 3]) func aNamesakeGetsNoAnswerAndIsNotTakenForThePeer(number: Int) async throws {
         let theirs = try await loopbackCluster(nodes: 3)
         let ours = ClusterDescription(name: theirs.name, nodes: theirs.nodes.dropLast(), shards: [], settings: theirs.settings)
@@ -234,7 +234,7 @@ import Testing
         try await group.shutdownGracefully()
     }
 
-    /// A suspended process or machine finds its peers' answers when it goes on. They are no reason to dial again, which loses what waits.
+    /// A suspended process or machine finds its peers' answers when it resumes. It must not reconnect, which would lose queued messages.
     @Test func anOwnPauseIsNotTakenForAPeersSilence() async throws {
         var limits = TransportLimits.quick
         limits.streamSilenceMax = .milliseconds(200)

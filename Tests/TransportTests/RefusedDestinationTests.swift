@@ -4,7 +4,7 @@ import DecreeTransport
 import NIOPosix
 import Testing
 
-/// The machine itself may refuse to send to one peer, because of a route or a firewall. `sendto` then fails at once.
+/// The machine itself may refuse to send to one peer, because of a route or a firewall. `sendto` then fails immediately.
 @Suite struct RefusedDestinationTests {
     /// A socket may send to a broadcast address only with a special option. Without it, the loopback interface refuses the datagram as a
     /// closed route would.

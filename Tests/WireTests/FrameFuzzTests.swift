@@ -32,7 +32,7 @@ import Testing
         }
     }
 
-    /// The length fits the changed body. Sometimes the kind is another one.
+    /// Mutates a section's body, and sometimes its kind. The length field matches the new body.
     private static func mutatedSection(_ section: [UInt8], _ fuzzer: inout Fuzzer) -> [UInt8] {
         let body = fuzzer.mutated(Array(section.dropFirst(Section.headerByteCount)))
         let kind = fuzzer.isTrue(oneIn: 10) ? UInt8(fuzzer.number(0...110)) : section[0]
