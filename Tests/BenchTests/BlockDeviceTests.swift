@@ -31,7 +31,7 @@ final class BlockDeviceTests {
         #expect(names == ["disk reads per operation", "disk writes per operation", "written per operation"])
     }
 
-    @Test func aDiskThatCountsNothingIsUnknown() throws {
+    @Test func diskWithIOStatisticsOffIsUnknown() throws {
         try write("0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n", to: "\(disk)/stat")
         try write("0\n", to: "\(disk)/queue/iostats")
         #expect(BlockDevice(folder: disk) == nil)

@@ -9,7 +9,7 @@ struct DialectTests {
     let etcd = Dialect.etcd(EtcdDialect("127.0.0.1:2379"))
 
     @Test("A SET and a GET are written as Redis reads them")
-    func redisRequests() {
+    func setAndGetAreEncodedInRESP() {
         #expect(written(redis, .set, "a1", "value") == "*3\r\n$3\r\nSET\r\n$2\r\na1\r\n$5\r\nvalue\r\n")
         #expect(written(redis, .get, "a1", "") == "*2\r\n$3\r\nGET\r\n$2\r\na1\r\n")
     }
@@ -24,7 +24,7 @@ struct DialectTests {
             ("-BUSY too many\r\n", .failure(.init(code: "BUSY", isIndefinite: false))),
             ("-INDETERMINATE no answer\r\n", .failure(.init(code: "INDETERMINATE", isIndefinite: true))),
         ])
-    func redisReplies(text: String, reply: Response) throws {
+    func eachKindOfRESPReplyIsParsedToItsEnd(text: String, reply: Response) throws {
         let (found, end) = try #require(try read(redis, text + "+NEXT\r\n"))
         #expect(found == reply)
         #expect(end == text.utf8.count)
@@ -32,7 +32,7 @@ struct DialectTests {
     }
 
     @Test("What is no reply is refused with its beginning")
-    func malformed() {
+    func malformedReplyIsRefused() {
         #expect(throws: MalformedReply.self) { try read(redis, "HTTP/1.1 400 Bad Request\r\n") }
         #expect(throws: MalformedReply.self) { try read(redis, ":12x\r\n") }
         #expect(throws: MalformedReply.self) { try read(redis, "*1\r\n*0\r\n") }
@@ -40,7 +40,7 @@ struct DialectTests {
     }
 
     @Test("etcd's gateway has keys and values in base 64")
-    func etcdRequests() {
+    func etcdRequestsEncodeKeysAndValuesInBase64() {
         let body = #"{"key":"YTE=","value":"dmFsdWU="}"#
         let text = written(etcd, .set, "a1", "value")
         #expect(text.hasPrefix("POST /v3/kv/put HTTP/1.1\r\n"))
@@ -51,7 +51,7 @@ struct DialectTests {
     }
 
     @Test("etcd's answers: a put, a value, no value, an error")
-    func etcdReplies() throws {
+    func etcdValuesAndErrorsAreParsed() throws {
         let found = #"{"header":{"revision":"2"},"kvs":[{"key":"YTE=","value":"dmFsdWU="}],"count":"1"}"#
         let text = response(200, found)
         let (reply, end) = try #require(try read(etcd, text + "HTTP"))
@@ -68,7 +68,7 @@ struct DialectTests {
     }
 
     @Test("A body in chunks is read like one with its length", arguments: ["", "Grpc-Trailer-Content-Type: application/grpc\r\n"])
-    func chunked(trailer: String) throws {
+    func chunkedHTTPBodyIsParsed(trailer: String) throws {
         let body = #"{"message":"etcdserver: no leader"}"#
         let size = String(body.utf8.count, radix: 16)
         let text = "HTTP/1.1 503 X\r\nTransfer-Encoding: chunked\r\n\r\n\(size)\r\n\(body)\r\n0\r\n\(trailer)\r\n"
@@ -79,7 +79,7 @@ struct DialectTests {
     }
 
     @Test("Base 64 there and back, whatever the length", arguments: 0..<8)
-    func base64(length: Int) throws {
+    func base64RoundTripsAtAnyLength(length: Int) throws {
         let value = String("\u{1}~?>xyz ".prefix(length))
         let text = written(etcd, .set, "k", value)
         let start = try #require(text.firstRange(of: #""value":""#)).upperBound

@@ -26,7 +26,7 @@ final class FileDamageTests {
         #expect(try FileDamage.targets(holding: new, in: data).map(\.name) == ["log", "table"])
     }
 
-    @Test func oneBitOfEachCopyChanges() throws {
+    @Test func bitDamageFlipsOneBitInEachCopyOfValue() throws {
         try damage(.bit, "log")
         #expect(try zip(read("log"), old + new + new).map { ($0 ^ $1).nonzeroBitCount }.reduce(0, +) == 2)
     }
@@ -41,7 +41,7 @@ final class FileDamageTests {
         #expect(try read("log") == old + Array(repeating: 0, count: 8192))
     }
 
-    @Test(arguments: FileDamage.Kind.allCases) func damageGoesWithItsFile(kind: FileDamage.Kind) throws {
+    @Test(arguments: FileDamage.Kind.allCases) func damageIsGoneOnceItsFileIsDeleted(kind: FileDamage.Kind) throws {
         let done = try damage(kind, "table")
         #expect(try done.isOnDisk())
         try FileManager.default.removeItem(atPath: data + "/table")
@@ -52,7 +52,7 @@ final class FileDamageTests {
         #expect(try FileDamage.blindTarget(in: data, former: former).name == "log")
     }
 
-    @Test func filesThatDidNotChangeAreAnError() {
+    @Test func blindDamageFailsIfNoFileChanged() {
         #expect(throws: BenchFailure.self) { try FileDamage.blindTarget(in: self.data, former: self.data) }
     }
 

@@ -6,14 +6,14 @@ import Testing
 @Suite("Loads over real sockets")
 struct LoadLoopTests {
     @Test("A fill writes each key exactly once")
-    func fill() throws {
+    func fillWritesEachKeyOnce() throws {
         let outcome = try run(keys: 1000) { settings in settings = settings.filling() }
         #expect(outcome.result.count == 1000)
         #expect(outcome.result.errors.isEmpty)
     }
 
     @Test("A fill says how far it is")
-    func fillProgress() throws {
+    func fillReportsItsProgress() throws {
         let answers = Counter()
         // The fill can't finish before it reports progress, since the server accepts only ten keys.
         let server = try ServerThread { _ in answers.next() <= 10 ? EchoServer.ok : Array("-BUSY later\r\n".utf8) }
@@ -26,7 +26,7 @@ struct LoadLoopTests {
     }
 
     @Test("A fill writes again what was refused")
-    func fillAgain() throws {
+    func fillRetriesRefusedWrites() throws {
         let refusals = Counter()
         let outcome = try run(
             keys: 100,
@@ -39,21 +39,21 @@ struct LoadLoopTests {
     }
 
     @Test("Errors are counted by their code, and are no operations")
-    func errors() throws {
+    func errorsAreCountedByCodeAndNotAsOperations() throws {
         let outcome = try run(answer: { _ in Array("-INDETERMINATE lost\r\n".utf8) }) { _ in }
         #expect(outcome.result.count == 0)
         #expect(outcome.result.errors.keys.elementsEqual(["INDETERMINATE"]))
     }
 
     @Test("An open loop sends what its rate says")
-    func openLoop() throws {
+    func openLoopSendsAtItsRate() throws {
         let outcome = try run { settings in settings.rate = 500 }
         let accounted = outcome.result.count + outcome.result.unsent + outcome.result.errorCount
         #expect((90...101).contains(accounted))
     }
 
     @Test("A read-modify-write reads and then writes, and counts once")
-    func readModifyWrite() throws {
+    func readModifyWriteReadsThenWritesAndCountsOnce() throws {
         let (gets, sets) = (Counter(), Counter())
         let outcome = try run(answer: { command in
             let isGet = command.count > 8 && command[8] == UInt8(ascii: "G")
@@ -67,7 +67,7 @@ struct LoadLoopTests {
     }
 
     @Test("A checked load knows what each key may hold")
-    func checked() throws {
+    func checkedLoadTracksPossibleValuesOfEachKey() throws {
         let outcome = try run(keys: 20) { settings in settings.isChecked = true }
         let bounds = try #require(outcome.checkedKeys).bounds
         #expect(bounds.reduce(0) { $0 + $1.acknowledged } >= outcome.result.count)
@@ -75,7 +75,7 @@ struct LoadLoopTests {
     }
 
     @Test("A server of another protocol is named with what it says")
-    func otherProtocol() {
+    func errorQuotesReplyOfServerWithOtherProtocol() {
         #expect { try run(answer: { _ in Array("HTTP/1.1 400 Bad Request\r\n".utf8) }) { _ in } } throws: { error in
             "\(error)".contains("HTTP/1.1 400")
         }

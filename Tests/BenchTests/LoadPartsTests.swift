@@ -7,7 +7,7 @@ struct LoadPartsTests {
     static let second: UInt64 = 1_000_000_000
 
     @Test("Keys have a prefix and a number, and their size")
-    func keys() throws {
+    func keysHavePrefixNumberAndFixedSize() throws {
         let keys = try KeySpace(count: 10, prefixes: KeySpace.prefixes("ab"))
         #expect(keys.count == 10)
         #expect((0..<10).map(keys.text) == (0..<5).map { "a00000000000000\($0)" } + (0..<5).map { "b00000000000000\($0)" })
@@ -16,7 +16,7 @@ struct LoadPartsTests {
     }
 
     @Test("Prefixes are drawn as often as their weights say", arguments: [1, 2] as [UInt64])
-    func weights(seed: UInt64) throws {
+    func prefixesAreDrawnByWeight(seed: UInt64) throws {
         let keys = try KeySpace(count: 1000, prefixes: KeySpace.prefixes("a:9,b:1"))
         var random = SplitMix64(seed: seed)
         let first = (0..<10_000).count { _ in keys.draw(&random) < 500 }
@@ -24,7 +24,7 @@ struct LoadPartsTests {
     }
 
     @Test("Uniform and zipfian keys are all within the count; few of the latter are popular", arguments: [1, 2, 3, 1000])
-    func distributions(count: Int) throws {
+    func uniformAndZipfianKeysStayInRangeWithExpectedSkew(count: Int) throws {
         var shares: [Double] = []
         for distribution in KeySpace.Distribution.allCases {
             let keys = try KeySpace(count: count, prefixes: [.init("a")], distribution: distribution)
@@ -41,16 +41,16 @@ struct LoadPartsTests {
     }
 
     @Test("A mix is a name or a percentage", arguments: ["set", "get", "ycsb-a", "ycsb-b", "ycsb-c", "ycsb-f", "12.5"])
-    func mixes(text: String) throws { _ = try Mix(text) }
+    func mixAcceptsNameOrPercentage(text: String) throws { _ = try Mix(text) }
 
     @Test("Anything else is no mix", arguments: ["", "ycsb-g", "101", "-1"])
-    func noMix(text: String) { #expect(throws: BenchFailure.self) { try Mix(text) } }
+    func invalidMixIsRefused(text: String) { #expect(throws: BenchFailure.self) { try Mix(text) } }
 
     @Test("An address needs a host and a port", arguments: ["", "7001", "host:", ":7001", "host:0", "host:65536"])
-    func noAddress(text: String) { #expect(throws: BenchFailure.self) { try Endpoint(text) } }
+    func endpointNeedsHostAndValidPort(text: String) { #expect(throws: BenchFailure.self) { try Endpoint(text) } }
 
     @Test("An open loop's operations are due at their times, whatever becomes of those before")
-    func schedule() {
+    func openLoopScheduleHasFixedDueTimes() {
         var schedule = Schedule(start: 1000, rate: 1_000_000)
         var times: [UInt64] = []
         for _ in 0..<3 {
@@ -63,7 +63,7 @@ struct LoadPartsTests {
     }
 
     @Test("Latency counts from when an operation should have been sent")
-    func latency() throws {
+    func latencyCountsFromIntendedSendTime() throws {
         var recorder = Recorder(now: 0, warmUp: 1, seconds: 2, interval: 1)
         recorder.succeed(.write, intended: Self.second, at: Self.second + 500_000_000)
         let operation = try #require(recorder.result(unsent: 0, cpu: 0, now: 3 * Self.second).operations.first)
@@ -72,7 +72,7 @@ struct LoadPartsTests {
     }
 
     @Test("What is answered while it warms up, or sent after the end, does not count")
-    func window() {
+    func operationsOutsideMeasuredWindowAreIgnored() {
         var recorder = Recorder(now: 0, warmUp: 1, seconds: 2, interval: 1)
         recorder.succeed(.write, intended: 0, at: Self.second - 1)
         recorder.succeed(.write, intended: 3 * Self.second, at: 3 * Self.second)
@@ -83,7 +83,7 @@ struct LoadPartsTests {
     }
 
     @Test("An answer behind the end counts for latency, not for throughput")
-    func late() throws {
+    func lateReplyCountsForLatencyButNotThroughput() throws {
         var recorder = Recorder(now: 0, warmUp: 0, seconds: 1, interval: 1)
         recorder.succeed(.write, intended: 0, at: 1)
         recorder.succeed(.write, intended: Self.second - 1, at: 3 * Self.second)
@@ -93,7 +93,7 @@ struct LoadPartsTests {
     }
 
     @Test("The longest time without a success is found, at the end too")
-    func gaps() {
+    func longestGapsWithoutSuccessAreFound() {
         var recorder = Recorder(now: 0, warmUp: 0, seconds: 10, interval: 1)
         for second in [1, 2, 6] as [UInt64] { recorder.succeed(.write, intended: 0, at: second * Self.second) }
         let gaps = recorder.result(unsent: 0, cpu: 0, now: 10 * Self.second).gaps
@@ -102,7 +102,7 @@ struct LoadPartsTests {
     }
 
     @Test("Each interval has its own figures, an empty one zeros")
-    func timeline() {
+    func timelineHasPointForEachIntervalEvenIfEmpty() {
         var recorder = Recorder(now: 0, warmUp: 0, seconds: 3, interval: 1)
         recorder.succeed(.read, intended: 0, at: 1)
         recorder.fail("BUSY", at: 2)
@@ -115,7 +115,7 @@ struct LoadPartsTests {
     }
 
     @Test("A checked key holds at least what was acknowledged, at most what was attempted")
-    func checkedKeys() {
+    func checkedKeyMustHoldValueBetweenAcknowledgedAndAttempted() {
         var keys = CheckedKeys(keyCount: 1, clients: 1)
         var random = SplitMix64(seed: 1)
         let first = keys.attempt(of: 0, &random)
@@ -137,7 +137,7 @@ struct LoadPartsTests {
     }
 
     @Test("A value with any changed byte, of another length or of another key is wrong")
-    func wholeValues() {
+    func anyChangeToCheckedValueIsDetected() {
         var keys = CheckedKeys(keyCount: 2, clients: 1)
         keys.acknowledge(0, 3)
         let values = CheckedValues(size: 64)

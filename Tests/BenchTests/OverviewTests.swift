@@ -19,7 +19,7 @@ final class OverviewTests {
     }
 
     @Test("The repository's pages have a place for each block")
-    func repository() throws {
+    func repositoryPagesHaveMarkersForEachBlock() throws {
         let checkout = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().appendingPathComponent("../../..").standardized
         for page in Set(GeneratedDocs.Block.allCases.map(\.page)) {
             try write(String(contentsOf: checkout.appendingPathComponent(page), encoding: .utf8), to: page)
@@ -29,7 +29,7 @@ final class OverviewTests {
     }
 
     @Test("A page keeps its own text, and gets ratios of medians however often it is written")
-    func page() throws {
+    func pageKeepsItsTextAndGetsRatiosOfMedians() throws {
         let rates: [(String, Double)] = [("Decree", 100), ("Decree", 900), ("Decree", 300), ("Valkey", 200), ("etcd", 0)]
         for _ in 0..<2 { try publish("writes", "set", rates.map { ($0, Figure("throughput", $1, .perSecond)) }) }
         let expected: String = """
@@ -56,7 +56,7 @@ final class OverviewTests {
     }
 
     @Test("The headline, the table and the plot have the same rate for eight shards")
-    func eightShards() throws {
+    func headlineTableAndPlotAgreeOnEightShardRate() throws {
         var report = FindingReport(title: "t", subtitle: "s", sections: [])
         report.add(Measurement([Figure("throughput", 400, .perSecond)]), "writes/set", "Valkey")
         report.add(Measurement([Figure("throughput", 100, .perSecond)]), "shards/set-8-shards", "Decree")
@@ -67,13 +67,13 @@ final class OverviewTests {
     }
 
     @Test("The README has the range of the gains of more machines")
-    func gain() throws {
+    func readmeShowsRangeOfGainsFromMoreMachines() throws {
         try publish("machines", "machines", [4.46, 3.2, 3.8].map { ("set", Figure("gain", $0, .ratio)) })
         #expect(try read("README.md").contains("[3.2 to 4.5 times"))
     }
 
     @Test("A whole run names its machine once, and a part by itself names its own")
-    func machine() throws {
+    func eachRunNamesItsMachineOnce() throws {
         try publish(FindingReport(title: "t", subtitle: "one machine", sections: []))
         #expect(try read("docs/performance.md").ranges(of: "one machine").count == 1)
         #expect(try !read("docs/performance.md").contains("another run"))
@@ -82,13 +82,13 @@ final class OverviewTests {
     }
 
     @Test("An unfinished run says which figures are not its own")
-    func unfinished() throws {
+    func unfinishedRunNamesFiguresFromAnotherRun() throws {
         try publish(.empty, parts: Overview.Part.allCases.filter { $0 != .steady })
         #expect(try read("docs/performance.md").contains("from another run: `steady`."))
     }
 
     @Test("Restarts are shown at each size, also where etcd is quicker")
-    func restarts() throws {
+    func restartTimesAreShownForEachSize() throws {
         var report = FindingReport(title: "t", subtitle: "s", sections: [])
         for (part, size, etcd) in [("recovery", 10, 0.2), ("large-recovery", 100, 0.8)] {
             for (system, seconds) in [("Decree", 0.4), ("etcd, Decree's timers", etcd)] {
@@ -101,13 +101,13 @@ final class OverviewTests {
     }
 
     @Test("A plot fits a phone, however long its names are")
-    func width() throws {
+    func plotWidthIsFixedDespiteLongNames() throws {
         try publish("recovery", "leader", [(String(repeating: "name ", count: 12), Figure("outage", 1, .seconds))])
         #expect(try read("docs/plots/recovery.svg").contains(#"viewBox="0 0 400 "#))
     }
 
     @Test("A part by itself rewrites only its own block, which names its errors")
-    func onePart() throws {
+    func singlePartRewritesOnlyItsOwnBlock() throws {
         let figures = [("Decree", Figure("p99", 2000, .microseconds))]
         try publish("memory", "large-get", figures, errors: ["BUSY": 7], parts: [.memory])
         let pages = try read("README.md") + read("docs/performance.md")
@@ -117,14 +117,14 @@ final class OverviewTests {
     }
 
     @Test("A table has the device's I/Os, and says which are unknown")
-    func deviceCosts() throws {
+    func tableShowsDeviceIOsAndMarksUnknownOnes() throws {
         let figures = [("Decree", Figure("disk writes per operation", 0.025, .average))]
         try publish("memory", "large-get", figures, parts: [.memory])
         #expect(try read("docs/performance.md").contains("| Decree | – | – | – | unknown | unknown | 0.025 | unknown |\n"))
     }
 
     @Test("A plot escapes names, and its bars are as long as their medians")
-    func plot() throws {
+    func plotEscapesNamesAndScalesBarsByMedian() throws {
         let outages: [(String, Double)] = [("Decree", 0.1), ("Decree", 0.5), ("Decree", 0.9), ("<A & B>", 2)]
         try publish("recovery", "leader", outages.map { ($0, Figure("outage", $1, .seconds)) })
         let svg: String = try read("docs/plots/recovery.svg")
@@ -135,7 +135,7 @@ final class OverviewTests {
     }
 
     @Test("One round has no median, and Decree is held against etcd with the same timers")
-    func oneRound() throws {
+    func singleRoundHasNoMedianAndUsesEtcdWithSameTimers() throws {
         let outages = [("Decree", 0.1), ("etcd", 1), ("etcd, Decree's timers", 0.4)]
         try publish("recovery", "leader", outages.map { ($0, Figure("outage", $1, .seconds)) })
         #expect(try !read("docs/plots/recovery.svg").contains("median"))
@@ -143,20 +143,20 @@ final class OverviewTests {
     }
 
     @Test("A load without a success has no latency")
-    func noLatency() throws {
+    func loadWithoutSuccessIsLeftOutOfLatencyPlot() throws {
         try publish("latency", "set", [("Decree", Figure("p50", 500, .microseconds)), ("Valkey", Figure("p50", 0, .microseconds))])
         let svg: String = try read("docs/plots/latency.svg")
         #expect(svg.contains("Decree") && !svg.contains("Valkey"))
     }
 
     @Test("Lost writes of all rounds are added up")
-    func lostWrites() throws {
+    func lostWritesAreSummedOverRounds() throws {
         try publish("recovery", "leader", [0, 1, 0].map { ("Decree", Figure("lost writes", $0, .count)) })
         #expect(try read("docs/performance.md").contains("Decree: 1 of –"))
     }
 
     @Test("The page adds up the errors of all rounds, except those that kills cause", arguments: [("writes", true), ("recovery", false)])
-    func errors(part: String, isNamed: Bool) throws {
+    func errorsAreSummedOverRoundsExceptInRecovery(part: String, isNamed: Bool) throws {
         try publish(part, "set", [1, 2].map { ("Decree", Figure("p50", $0, .microseconds)) }, errors: ["BUSY": 7])
         #expect(try read("docs/performance.md").contains("failed: Decree in `\(part)/set` (BUSY 14).") == isNamed)
     }
@@ -167,7 +167,7 @@ final class OverviewTests {
             "", "<!-- measured: headline -->\n", "<!-- measured: headline -->\n<!-- measured: other -->\n<!-- end -->\n",
             String(repeating: "<!-- measured: headline -->\n<!-- end -->\n", count: 2),
         ])
-    func markers(text: String) throws {
+    func brokenMarkersAreRefusedBeforeMeasuring(text: String) throws {
         try write(text, to: "README.md")
         #expect(refusal("--systems decree --docs \(root)")?.contains("README.md needs one line") == true)
     }
@@ -178,7 +178,7 @@ final class OverviewTests {
             ("--parts tables --docs .", "parts hashes"), ("--systems etcd --docs .", "need decree"), ("--systems other", "is no system"),
             ("--rounds 0", "rounds"), ("--seconds 0", "seconds"), ("--keys 5", "keys"), ("--systems decree --docs /absent", "checkout"),
         ])
-    func options(line: String, complaint: String) { #expect(refusal(line)?.contains(complaint) == true) }
+    func invalidOverviewOptionsAreRefused(line: String, complaint: String) { #expect(refusal(line)?.contains(complaint) == true) }
 
     private func refusal(_ options: String) -> String? {
         let testbed = Testbed(program: "/bin/false", directory: root, say: { _ in })

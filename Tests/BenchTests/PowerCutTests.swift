@@ -25,7 +25,7 @@ struct PowerCutTests {
     ]
 
     @Test("Only what was synced is left", arguments: cases)
-    func left(after script: String, files: [String: String]) throws {
+    func powerCutLeavesOnlySyncedData(after script: String, files: [String: String]) throws {
         let root = NSTemporaryDirectory() + "decree-power-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: root) }
         let disk = try DiskSupervisor(delay: nil, directories: [root])
@@ -40,7 +40,7 @@ struct PowerCutTests {
     }
 
     @Test("A sync that has only begun keeps nothing")
-    func begun() throws {
+    func unfinishedSyncPreservesNothing() throws {
         let root = NSTemporaryDirectory() + "decree-power-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: root) }
         let disk = try DiskSupervisor(delay: nil, directories: [root])

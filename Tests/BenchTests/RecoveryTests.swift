@@ -17,7 +17,7 @@ struct RecoveryTests {
         (["--server-port", "1"], "only with --server"),
         (["--repair-seconds", "0"], "above 0"),
     ])
-    func wrongOptionsAreRefused(words: [String], complaint: String) {
+    func invalidRecoveryOptionsAreRefused(words: [String], complaint: String) {
         let testbed = Testbed(program: "/bin/false", directory: NSTemporaryDirectory(), say: { _ in })
         let failure = #expect(throws: BenchFailure.self) { try testbed.run(Recovery.parse(words).run) }
         #expect(failure?.description.contains(complaint) == true)

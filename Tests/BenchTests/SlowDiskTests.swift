@@ -6,18 +6,18 @@ import Testing
 @Suite("Delayed syncs")
 struct SlowDiskTests {
     @Test("A delay keeps its length", arguments: [1, 750, 1_000_000])
-    func kept(count: Int) throws { #expect(try SyncDelay(microseconds: count)?.nanoseconds == UInt64(count) * 1000) }
+    func syncDelayConvertsMicrosecondsToNanoseconds(count: Int) throws { #expect(try SyncDelay(microseconds: count)?.nanoseconds == UInt64(count) * 1000) }
 
     @Test("Zero is no delay")
-    func zero() throws { #expect(try SyncDelay(microseconds: 0) == nil) }
+    func zeroMeansNoSyncDelay() throws { #expect(try SyncDelay(microseconds: 0) == nil) }
 
     @Test("Other times are wrong usage", arguments: [-1000, 2_000_000])
-    func refused(count: Int) {
+    func outOfRangeSyncDelayIsUsageError(count: Int) {
         #expect(#expect(throws: BenchFailure.self) { try SyncDelay(microseconds: count) }?.isUsage == true)
     }
 
     @Test("Each sync of a launched process succeeds after the delay", .enabled(if: canDelay), arguments: [[], ["--data"]])
-    func delayed(options: [String]) throws {
+    func eachSyncOfLaunchedProcessIsDelayed(options: [String]) throws {
         let disk = try slowDisk(milliseconds: 20)
         let start: UInt64 = Clock.now()
         #expect(try launch(["sync"] + options + [file, file, file], on: disk).wait(seconds: 60) == .exited(0))
@@ -26,7 +26,7 @@ struct SlowDiskTests {
     }
 
     @Test("Other calls, and the syncs of other processes, do not wait", .enabled(if: canDelay))
-    func untouched() throws {
+    func otherCallsAndOtherProcessesAreNotDelayed() throws {
         let disk = try slowDisk(milliseconds: 1)
         #expect(try launch(["cat", file], on: disk).wait(seconds: 60) == .exited(0))
         #expect(try ChildProcess(["sync", file], standardError: "/dev/null").wait(seconds: 60) == .exited(0))
@@ -34,7 +34,7 @@ struct SlowDiskTests {
     }
 
     @Test("Syncs wait concurrently, and a killed process holds up no other", .enabled(if: canDelay))
-    func concurrent() throws {
+    func syncsWaitConcurrentlyAndKilledProcessBlocksNone() throws {
         let disk = try slowDisk(milliseconds: 1000)
         let processes: [ChildProcess] = try (0..<4).map { _ in try launch(["sync"] + Array(repeating: file, count: 100), on: disk) }
         defer { for process in processes { process.killAndWait() } }
@@ -44,7 +44,7 @@ struct SlowDiskTests {
     }
 
     @Test("A kernel that refuses the filter is named in one line", .enabled(if: canDelay))
-    func unavailable() throws {
+    func refusedSeccompFilterGivesOneLineError() throws {
         // A thread can have only one filter with a listener, and a new thread inherits its creator's.
         let failure: String? = try slowDisk(milliseconds: 1).launch {
             do {

@@ -8,7 +8,7 @@ struct TimeOptionTests {
     func aTimeMayHaveAUnit(text: String, seconds: Double) throws { #expect(try TimeOption.seconds(text) == seconds) }
 
     @Test(arguments: ["", "soon", "-1", "nan", "inf", "999999d"])
-    func otherTextIsRefused(text: String) { #expect(throws: ValidationError.self) { try TimeOption.seconds(text) } }
+    func invalidTimeOptionIsRefused(text: String) { #expect(throws: ValidationError.self) { try TimeOption.seconds(text) } }
 
     @Test func eachBenchmarkTakesUnits() throws {
         func words(_ names: String...) -> [String] { names.map { "--\($0)=2s" } }

@@ -5,7 +5,7 @@ import Testing
 @Suite("Distance")
 struct WanTests {
     @Test("What is sent arrives in its order, once its time has come")
-    func line() {
+    func relayDeliversBytesInOrderOnceDue() {
         var line = RelayLine()
         line.append([1], due: 10)
         line.append([2], due: 5)
@@ -19,7 +19,7 @@ struct WanTests {
     }
 
     @Test("What was not taken comes before what is behind it")
-    func putBack() {
+    func bytesPutBackAreDeliveredFirst() {
         var line = RelayLine()
         line.append([1, 2], due: 1)
         line.append([3], due: 2)
@@ -32,7 +32,7 @@ struct WanTests {
     }
 
     @Test("A connection through the relay works, and no answer comes before a round trip")
-    func connections() throws {
+    func repliesThroughRelayTakeAtLeastOneRoundTrip() throws {
         let server = try ServerThread { _ in EchoServer.ok }
         defer { server.stop() }
         let port = try freePort()
@@ -51,7 +51,7 @@ struct WanTests {
     }
 
     @Test("A port that is taken is named")
-    func portInUse() throws {
+    func relayErrorNamesPortInUse() throws {
         let port = try freePort()
         let relay = try Relay.start([Relay.Link(port: port, target: port + 1, delay: 0)])
         #expect { try Relay.start([Relay.Link(port: port, target: port + 1, delay: 0)]) } throws: { "\($0)".contains("port \(port)") }
@@ -59,7 +59,7 @@ struct WanTests {
     }
 
     @Test("Bounds: to the leader and back, and for a write by a majority or by all holders")
-    func bounds() throws {
+    func latencyBoundsFollowRoundTripsAndReadMode() throws {
         let settings = try Wan.parse([])
         #expect((0..<3).map { settings.bound(.write, client: $0, leader: 0) } == [30, 30, 60])
         #expect((0..<3).map { settings.bound(.write, client: $0, leader: 1) } == [30, 30, 90])
@@ -72,7 +72,7 @@ struct WanTests {
     }
 
     @Test(arguments: [("mix", "101"), ("mix-rate", "0"), ("mix-rate", "nan"), ("keys", "0"), ("docs", "/absent")])
-    func wrongOptionsAreRefused(name: String, value: String) {
+    func invalidWanOptionsAreRefused(name: String, value: String) {
         let testbed = Testbed(program: "/bin/false", directory: "/absent", say: { _ in })
         let failure = #expect(throws: BenchFailure.self) { try Wan.parse(["--\(name)", value]).run(on: testbed) }
         #expect(failure?.description.contains(name) == true)

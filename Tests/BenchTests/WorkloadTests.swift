@@ -6,7 +6,7 @@ import Testing
 @Suite("Workloads, their replies, and waits for replicas")
 struct WorkloadTests {
     @Test("Workloads keep the order in which they are named, each once")
-    func names() throws {
+    func workloadsKeepGivenOrderWithoutDuplicates() throws {
         let names: [String] = try Workload.named(["hgetall", "all"]).map(\.name)
         #expect(names.prefix(3) == ["hgetall", "set", "set-pipelined"])
         #expect(names.count == 15)
@@ -18,14 +18,14 @@ struct WorkloadTests {
             "--workloads hget", "--port 65530", "--workloads all --mixes get", "--workloads hgetall --keys 0",
             "--workloads get --clients 1 0",
         ])
-    func usage(options: String) throws {
+    func invalidOptionsAreRefusedBeforeServerStarts(options: String) throws {
         let comparison = try Comparison.parse(["--systems", "decree"] + options.split(separator: " ").map(String.init))
         let testbed = Testbed(program: "/bin/false", directory: "/dev/null", say: { _ in })
         #expect { try comparison.run(on: testbed) } throws: { ($0 as? BenchFailure)?.isUsage == true }
     }
 
     @Test("A fill with MSET writes each key once, and repeats a write that fails")
-    func fillWithMSET() throws {
+    func msetFillWritesEachKeyOnceAndRetriesFailures() throws {
         let count = Counter()
         let requests: [String] = try run(keys: 3, answer: { _ in count.next() == 1 ? "-BUSY" : "+OK" }, { $0.keysPerWrite = 2 }).requests
         #expect(
@@ -35,7 +35,7 @@ struct WorkloadTests {
     }
 
     @Test("A command gets its keys and numbers")
-    func words() throws {
+    func commandTemplateSubstitutesKeysAndNumbers() throws {
         let command = CommandTemplate(["X", .key(":own"), .sharedKey(":all"), .number(plus: 9)], reply: .done)
         let requests: [String] = try run(keys: 2, answer: { _ in "+OK" }, { $0.command = command }).requests
         #expect(requests == ["X a0:own a0:all 9", "X a1:own a0:all 10"])
@@ -48,7 +48,7 @@ struct WorkloadTests {
             ("script-queue", ":7", "$-1"), ("script-read", "$3\r\nabc", "+OK"), ("hgetall", strings(20), strings(0)),
             ("zrange-by-score", strings(1), strings(10)),
         ])
-    func replies(name: String, right: String, wrong: String) throws {
+    func onlyExpectedReplyCountsAsSuccess(name: String, right: String, wrong: String) throws {
         let command: CommandTemplate? = try Workload.named([name])[0].command
         // A fill of one key either retries after a wrong reply, or gives up.
         func errors(firstReply: String) -> String {
@@ -68,7 +68,7 @@ struct WorkloadTests {
     }
 
     @Test("A fill ends if the server does not have its command")
-    func unknownCommand() throws {
+    func fillFailsIfServerLacksItsCommand() throws {
         let fill: CommandTemplate? = try Workload.named(["hgetall"])[0].dataset.fill
         #expect { try run(keys: 5, answer: { _ in "-ERR unknown command" }, { $0.command = fill }) } throws: {
             "\($0)".hasSuffix("refuses the fill: ERR")
@@ -76,7 +76,7 @@ struct WorkloadTests {
     }
 
     @Test("A wait follows each write, or each batch of writes", arguments: [(false, "SWSWSWSWSW"), (true, "SSWSSWSW")])
-    func waits(isBatched: Bool, initials: String) throws {
+    func waitFollowsEachWriteOrBatch(isBatched: Bool, initials: String) throws {
         let (result, requests) = try run(keys: 5, answer: { $0 == "WAIT 1 0" ? ":1" : "+OK" }) { settings in
             (settings.waitFor, settings.pipeline, settings.isBatched) = (1, 2, isBatched)
         }
@@ -85,7 +85,7 @@ struct WorkloadTests {
     }
 
     @Test("A wait for syncs begins after a plain wait, whose reply decides nothing")
-    func prelude() throws {
+    func waitaofFollowsPlainWaitWhoseReplyIsIgnored() throws {
         let answers: [String: String] = ["WAIT 1 0": ":0", "WAITAOF 1 1 0": "*2\r\n:1\r\n:1"]
         let (result, requests) = try run(keys: 2, answer: { answers[$0] ?? "+OK" }) { settings in
             settings.waitFor = 1
@@ -96,7 +96,7 @@ struct WorkloadTests {
     }
 
     @Test("Reads wait for no replica")
-    func reads() throws {
+    func readsSendNoWait() throws {
         let (_, requests) = try run(keys: 3, answer: { _ in "$-1" }) { settings in
             (settings.mix, settings.waitFor, settings.pipeline, settings.isBatched) = (.get, 1, 2, true)
         }
@@ -109,7 +109,7 @@ struct WorkloadTests {
             (false, ":0", "TOOFEWREPLICAS"), (true, "*2\r\n:1\r\n:0", "TOOFEWREPLICAS"), (true, "*2\r\n:0\r\n:2", "TOOFEWREPLICAS"),
             (true, ":1", "WRONGREPLY"), (true, "-ERR unknown command", "ERR"),
         ])
-    func failedWait(isSynced: Bool, reply: String, code: String) throws {
+    func failedWaitFailsAllWritesOfItsBatch(isSynced: Bool, reply: String, code: String) throws {
         let waits = Counter()
         let (wait, success): (String, String) = isSynced ? ("WAITAOF 1 1 0", "*2\r\n:1\r\n:1") : ("WAIT 1 0", ":2")
         let (result, _) = try run(keys: 3, answer: { $0 != wait ? "+OK" : waits.next() == 1 ? reply : success }) { settings in

@@ -17,7 +17,7 @@ import Testing
 
         """
 
-    @Test func theDocumentedFormIsUnderstood() throws {
+    @Test func documentedClusterFileIsParsed() throws {
         let cluster = try ClusterFile.parse(Self.good, file: "cluster.yaml")
         #expect(cluster.name == "demo")
         #expect(cluster.nodes.map(\.name) == ["dc1", "dc2", "dc3"])
@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test(arguments: [("0.0.0.0", "0.0.0.0"), ("'::'", "::"), ("'[::1]'", "::1"), ("localhost", "localhost")])
-    func aNodeMayListenElsewhere(text: String, host: String) throws {
+    func listenFieldOverridesBindHost(text: String, host: String) throws {
         let cluster = try ClusterFile.parse(
             Self.good.replacing("http: 127.0.0.1:7202", with: "http: 127.0.0.1:7202, listen: \(text)"), file: "cluster.yaml")
         let (first, second) = (cluster.nodes[0], cluster.nodes[1])
@@ -42,7 +42,7 @@ import Testing
         #expect(second.listening(for: second.peer) == Address(host: host, port: 7102))
     }
 
-    @Test func aNodesNumberIsItsPlaceInTheFile() throws {
+    @Test func nodeIDIsItsPositionInFile() throws {
         let text = """
             cluster: demo
             nodes:
@@ -55,7 +55,7 @@ import Testing
         #expect(cluster.node(named: "alpha")?.id == NodeID(rawValue: 2))
     }
 
-    @Test func aShardMayGetItsKeysFromAnother() throws {
+    @Test func fromFieldMustNameValidSourceShard() throws {
         func parse(_ source: String, keys: String = "am..b") throws -> ClusterDescription {
             let shards = "  shard1: { keys: a..am }\n  late: { keys: \(keys), from: \(source) }\n"
             return try ClusterFile.parse(Self.good.replacing("  shard1: { keys: \"a*\", leader: dc1 }\n", with: shards), file: "c")
@@ -71,7 +71,7 @@ import Testing
     }
 
     /// Replicas identify nodes by number, so the other nodes' numbers must not change.
-    @Test func aRemovedNodeLeavesItsPlace() throws {
+    @Test func removingNodeKeepsIDsOfOtherNodes() throws {
         let line = "  dc1: { datacenter: Datacenter1, peer: 127.0.0.1:7101, client: 127.0.0.1:7001, http: 127.0.0.1:7201 }"
         let text = Self.good.replacing(line, with: "  dc1: removed").replacing(", leader: dc1", with: "")
         let cluster = try ClusterFile.parse(text, file: "c")
@@ -84,7 +84,7 @@ import Testing
         #expect(error?.description.contains("there is no node 'dc1'") == true)
     }
 
-    @Test func usersStandInABlockOfText() throws {
+    @Test func usersAreParsedFromBlockScalarOrFile() throws {
         let cluster = try ClusterFile.parse(Self.good + "users: |\n  user a on #\(String(repeating: "0", count: 64)) +@all\n", file: "c")
         #expect(cluster.users == .text("user a on #\(String(repeating: "0", count: 64)) +@all\n", firstLine: 10))
         #expect(try ClusterFile.parse(Self.good + "users-file: users.acl\n", file: "c").users == .file("users.acl"))
@@ -96,7 +96,7 @@ import Testing
 
     }
 
-    @Test func aFolderOfCertificatesIsEnoughToEncrypt() throws {
+    @Test func tlsFieldNeedsOnlyCertificateFolder() throws {
         func encryption(_ text: String) throws -> EncryptionSettings? { try ClusterFile.parse(Self.good + text, file: "c").encryption }
         #expect(try encryption("") == nil)
         #expect(
@@ -108,7 +108,7 @@ import Testing
         #expect(throws: ConfigurationProblem.self) { try encryption("tls: { plain: accept }\n") }
     }
 
-    @Test func settingsAreOptional() throws {
+    @Test func optionalSettingsAreParsed() throws {
         let settings = """
             reads: quorum
             transport: tcp
@@ -237,7 +237,7 @@ import Testing
         return cluster.shards.map { shard in cluster.nodes(of: shard).compactMap { cluster.node($0)?.name } }
     }
 
-    @Test func aShardHasReplicasWhereTheFileSaysSo() throws {
+    @Test func replicasGoToListedNodesOrToAllNodes() throws {
         #expect(try places("shards: { s: { keys: '*' } }") == [["a1", "b1", "c1", "a2", "b2", "c2"]])
         #expect(try places("shards: { s: { keys: '*', nodes: [c2, a1, b2] } }") == [["a1", "b2", "c2"]])
     }
@@ -257,7 +257,7 @@ import Testing
         ("replicas: 7", ".replicas: there are only 6 nodes for 7 replicas"),
         ("nodes: [a1, b1], leader: c1", ".leader: c1 has no replica of the shard; name a node that has"),
     ])
-    func aPlaceThatCanNotBeIsRefused(fields: String, problem: String) {
+    func invalidPlacementIsRefused(fields: String, problem: String) {
         let error = #expect(throws: ConfigurationProblem.self) { try places("shards: { s: { keys: '*', \(fields) } }") }
         #expect(error?.description == "cluster.yaml:9: shards.s\(problem)")
     }
@@ -290,7 +290,7 @@ import Testing
         expect("just words", gives: "cluster.yaml:1: must have fields, as 'name: value' or { name: value }")
     }
 
-    @Test func aFileThatIsNotThereIsNamed() {
+    @Test func unreadableClusterFileIsReported() {
         #expect(throws: ConfigurationProblem(file: "/no/such.yaml", line: nil, text: "can't be read: No such file or directory")) {
             try ClusterFile.load(path: "/no/such.yaml")
         }
@@ -319,7 +319,7 @@ import Testing
         ("[dc2, dc3]", "fewer than half"), ("[dc3], nodes: [dc1]", "fewer than half"), ("[dc3], leader: dc3", "never leads"),
         ("[dc4]", "no node 'dc4'"), ("[dc3, dc3]", "twice"),
     ])
-    func wrongWitnessesAreRefused(fields: String, reason: String) {
+    func invalidWitnessesAreRefused(fields: String, reason: String) {
         let problem = #expect(throws: ConfigurationProblem.self) {
             try ClusterFile.parse(Self.good.replacing("leader: dc1", with: "witnesses: " + fields), file: "cluster.yaml")
         }

@@ -28,7 +28,7 @@ import Testing
         units.flatMap { isLittleEndian ? [UInt8($0 & 0xFF), UInt8($0 >> 8)] : [UInt8($0 >> 8), UInt8($0 & 0xFF)] }
     }
 
-    @Test(arguments: ["\n", "\r\n"]) func allWaysToSaveATextAreTheSame(lineEnd: String) throws {
+    @Test(arguments: ["\n", "\r\n"]) func allSupportedEncodingsAndLineEndingsParseAlike(lineEnd: String) throws {
         let usual = try load(Array(Self.text.utf8))
         #expect(usual.contains("Zürich"))
         let text = Self.text.replacing("\n", with: lineEnd)
@@ -42,7 +42,7 @@ import Testing
         }
     }
 
-    @Test func whatIsNoTextIsSaidToBeNone() throws {
+    @Test func unsupportedEncodingIsReported() throws {
         let latin: [UInt8] = Array("cluster: Z".utf8) + [0xFC] + Array("rich\n".utf8)
         let unmarked = Self.bytes(Array(Self.text.utf16), isLittleEndian: true)
         let half: [UInt8] = Self.bytes([0xFEFF] + Array(Self.text.utf16), isLittleEndian: true).dropLast()

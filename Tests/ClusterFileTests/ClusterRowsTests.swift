@@ -14,14 +14,14 @@ import Testing
 
     private let halves = ["s: { keys: 'a..am' }", "t: { keys: 'am..b', from: s }"]
 
-    @Test func rowsSayWhatTheFileSays() throws {
+    @Test func rowsDescribeSameClusterAsFile() throws {
         let shards = [#"z: { keys: 'z\x2a"ü€, #: *' }"#, "cluster: { keys: '..b', nodes: [n2] }", "m: { keys: 'm..n:' }"]
         let text = file(shards, datacenters: "ABCA", "replicas: 2\nlimits:\n  key-bytes: 1KiB\nfamily-delimiter: '}'")
             .replacing(/n3: .*/, with: "n3: removed")
         #expect(try ClusterRows(text: text).cluster(source: "c") == parse(text))
     }
 
-    @Test func rowsCarryUnknownFieldsAndNothingOfAccess() {
+    @Test func rowsKeepUnknownFieldsButOmitUsersAndTLS() {
         let rows = ClusterRows(
             text: file(["s: { keys: 'a*', later: [n3] }"], "tls: secret\nusers-file: secret\nusers: |\n  user secret on"))
         #expect(rows.values["shards/s"] == #"{ keys: "a*", later: [n3] }"#)
@@ -41,7 +41,7 @@ import Testing
         #expect(try parse(file(datacenters: datacenters)).map.nodes?.map { Int($0.rawValue) } == nodes)
     }
 
-    @Test func aSplitStaysAndNamesTheShardThatHasTheKeys() throws {
+    @Test func splitIsIrreversibleAndMustNameCurrentOwnerOfKeys() throws {
         let (whole, split) = (try parse(file()), try parse(file(halves)))
         func third(from source: String) throws -> ClusterDescription {
             try parse(file([halves[0], "t: { keys: 'am..at', from: s }", "u: { keys: 'at..b', from: \(source) }"]))
@@ -62,7 +62,7 @@ import Testing
         #expect(problem?.text == "shards.t.keys: a split at 'am::x::' divides a family of keys: split at 'am::'")
     }
 
-    @Test func theMiddleGoesByBytesAndKeepsFamiliesWhole() {
+    @Test func splitPointHalvesBytesAndKeepsFamiliesWhole() {
         let keys = [("ann:1", 1.0), ("anton:1", 1), ("bea:1", 1), ("bob:1", 5), ("bob:2", 6), ("carl", 1)].map {
             (key: Array($0.utf8), byteCount: $1)
         }
@@ -71,7 +71,7 @@ import Testing
         #expect(KeyFamilies(delimiter: ":").middle(of: Array(keys[3...4])) == nil)
     }
 
-    @Test func anyKeyCanBeWrittenAsABorder() throws {
+    @Test func anyKeyCanBeWrittenAsRangeBoundary() throws {
         let key = Array("a.*'\\.".utf8) + [0, 0xFF]
         let (lower, upper) = try KeyRange(text: "*").halves(at: key)
         let split = try parse(file(["s: { keys: '\(lower)' }", "t: { keys: '\(upper)', from: s }"]))

@@ -21,7 +21,7 @@ import Testing
         return history.routes.map { "\($0.keys.text) " + $0.holders.compactMap { history[$0]?.name }.joined() }
     }
 
-    @Test func eachKeyHasOneWay() throws {
+    @Test func eachKeyHasOneRouteThroughSplitsAndMerges() throws {
         #expect(try ways(Self.merged) == ["..m ab", "m.. ab"])
         #expect(try ways(Self.splitAgain) == ["..g ab", "g..m abc", "m.. abc"])
         #expect(try ways(Self.removed) == ["..g b", "g..m bc", "m.. bc"])
@@ -31,7 +31,7 @@ import Testing
         #expect(["a", "e", "z"].map { moved.ordinal(owning: Array($0.utf8)) } == [0, 2, 2])
     }
 
-    @Test func aNodeMayMissAnyNumberOfMapsAndNoneGoesBack() throws {
+    @Test func anyLaterMapIsAcceptedAndNoEarlierOne() throws {
         let maps = try [Self.whole, Self.split, Self.merged, Self.splitAgain, Self.removed, Self.boundaryMoved].map(cluster)
         for (index, map) in maps.enumerated() {
             for later in maps.dropFirst(index + 1) {
@@ -41,7 +41,7 @@ import Testing
         }
     }
 
-    @Test func aSplitThatIsCalledOffLeavesNoWay() throws {
+    @Test func cancelledSplitLeavesNoRouteAndCannotResume() throws {
         let calledOff = Self.whole + ["b: { keys: m.., from: a, removed: true }"]
         #expect(try ways(calledOff) == ["* a"])
         #expect(try cluster(Self.split).blocker(to: cluster(calledOff)) == nil)
@@ -60,7 +60,7 @@ import Testing
         (["a: { keys: ..m, into: b, removed: maybe }", "b: { keys: '*' }"], "write true"),
         (["a: { keys: ..g, into: b }", "b: { keys: ..m, into: c, removed: true }", "c: { keys: '*' }"], "remove that one too"),
     ])
-    func aFileThatDoesNotAddUpIsRefused(shards: [String], text: String) {
+    func inconsistentMergeIsRefused(shards: [String], text: String) {
         let error = #expect(throws: ConfigurationProblem.self) { _ = try cluster(shards) }
         #expect(error?.description.contains(text) == true, "\(error?.description ?? "accepted")")
     }

@@ -32,7 +32,7 @@ import Testing
         }
     }
 
-    @Test func aSecretFileHasOneLineAsAnyEditorSavesIt() throws {
+    @Test func secretFileMustBeOneLineInAnySupportedEncoding() throws {
         for text in [" a b", " a b\n", " a b\r\n", "\u{FEFF} a b\r\n\r\n"] { #expect(try secret(Array(text.utf8)) == " a b") }
         #expect(try secret([0xFF, 0xFE, 97, 0, 13, 0, 10, 0]) == "a")
         for text in ["", "\n", "a\nb\n"] { #expect(try secret(Array(text.utf8)) == nil) }
@@ -63,7 +63,7 @@ import Testing
         "users: |\n  user a on >sesame <sesame2 (+get ~é)", "users: \"user a on\\t\\x3Esesame\\nuser b off\\n\"",
         "users: >\n  user a on\n  >sesame", "users: |\n  # user a on >sesame", "users-file: u\n#user a on >sesame",
     ])
-    func clientsGetTheSameUsersWithoutPasswords(users: String) throws {
+    func publicTextHasSameUsersWithoutPlainPasswords(users: String) throws {
         let own = try file(users)
         let shown = try ParsedFile(text: own.publicText(with: own.rows))
         #expect(own.hasSecrets)
@@ -78,7 +78,7 @@ import Testing
         #expect(own.publicText(with: own.rows) == own.text)
     }
 
-    @Test func anotherPasswordIsOtherAccess() throws {
+    @Test func differentPasswordCountsAsDifferentAccess() throws {
         #expect(try !file("users: |\n  user a on >x").hasAccess(of: file("users: |\n  user a on >y")))
     }
 }

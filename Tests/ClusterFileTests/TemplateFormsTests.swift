@@ -19,7 +19,7 @@ import Testing
         #expect(file.rows == expected.rows, "\(text)")
     }
 
-    @Test func anEmptyOrNegatedFieldCountsAsLeftOut() throws {
+    @Test func emptyOrFalseFieldCountsAsOmitted() throws {
         for node in ["drained: false", "drained: No", "http: null", "sentinel: ''", "socket: off", "listen: ~"] {
             try expectSame(text(node: node), as: text())
         }
@@ -30,14 +30,14 @@ import Testing
         try expectSame(text("limits:\n  snapshots: 2\n  log-slots:"), as: text("limits: { snapshots: 2 }"))
     }
 
-    @Test func noneIsNoDelimiterAndAnEarlierMapWithItStaysValid() throws {
+    @Test func familyDelimiterNoneInOlderMapMeansNoDelimiter() throws {
         var rows = try ParsedFile(text: text()).rows
         rows.set("settings/family-delimiter", to: "none")
         #expect(try rows.cluster(source: "the map").settings.families == KeyFamilies())
         #expect(try ParsedFile(text: text("family-delimiter: ~")).cluster.settings.families == KeyFamilies(delimiter: "~"))
     }
 
-    @Test func anEmptyValueDropsNoProtectionAndHidesNoMistake() {
+    @Test func emptySecurityRequiredOrUnknownFieldIsAnError() {
         #expect(problem(text("tls:")) == "c:6: tls: has no value: name the folder of the certificates, or leave the field out")
         #expect(problem(text("users: |")) == "c:6: users: has no value: fill it in, or leave the field out")
         #expect(problem(text("users-file: null")) == "c:6: users-file: has no value: fill it in, or leave the field out")
@@ -45,16 +45,16 @@ import Testing
         #expect(problem(text("limtis:"))?.hasPrefix("c:6: limtis: is not known here") == true)
     }
 
-    @Test func aFolderNamedFalseKeepsItsCertificatesInUse() throws {
+    @Test func tlsFalseNamesFolderInsteadOfDisablingTLS() throws {
         #expect(try ParsedFile(text: text("tls: false")).cluster.encryption?.folder == "false")
     }
 
-    @Test(arguments: ["|-\n  user a off", ">-\n  user a off", "'user a off'"]) func oneUserNeedsNoLineEnd(users: String) throws {
+    @Test(arguments: ["|-\n  user a off", ">-\n  user a off", "'user a off'"]) func singleUserNeedsNoTrailingNewline(users: String) throws {
         let file = try ParsedFile(text: text("users: \(users)"))
         #expect(try ParsedFile(text: file.rows.text(withAccessOf: file.text)).hasAccess(of: file))
     }
 
-    @Test func aMergeKeyGivesTheFieldsThatAreNotWritten() throws {
+    @Test func yamlMergeKeySuppliesMissingFields() throws {
         let anchored = text().replacing("n: {", with: "n: &n {")
         let merged = anchored.replacing("shards:", with: "  m: { peer: h:3, <<: [{ client: h:4 }, *n] }\nshards:")
         try expectSame(merged, as: text().replacing("shards:", with: "  m: { peer: h:3, client: h:4, datacenter: A }\nshards:"))

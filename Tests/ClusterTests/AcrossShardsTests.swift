@@ -4,7 +4,7 @@ import DecreeRESPWriter
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(3))) func pipelinesAcrossShardsKeepTheirOrder() async throws {
+    @Test(.timeLimit(.minutes(3))) func crossShardPipelinesKeepTheirOrder() async throws {
         try await withCluster { cluster in
             try cluster.startServing(seconds: 30)
             let client = try RESPClient(cluster.nodes[0].client, seconds: 20)
@@ -46,7 +46,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aScriptAcrossShardsReadsMoreThanOneAnswerHolds() async throws {
+    @Test(.timeLimit(.minutes(3))) func crossShardScriptReadsMoreThanFitsInOneReply() async throws {
         let shards = "  low: { keys: \"..b\", nodes: [dc1] }\n  high: { keys: \"b..\", nodes: [dc2] }"
         try await withCluster(try Cluster(shards: shards)) { cluster in
             try cluster.startAll()
@@ -60,7 +60,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aScriptAcrossShardsHasOneTimeInEachShard() async throws {
+    @Test(.timeLimit(.minutes(3))) func crossShardScriptSeesConstantTimeInEachShard() async throws {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
@@ -74,7 +74,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aFlushOfAnotherDatabaseCopiesNoCollection() async throws {
+    @Test(.timeLimit(.minutes(3))) func scriptFlushingOtherDatabaseDoesNotCopyLargeHash() async throws {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
@@ -112,7 +112,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(6))) func popsThatAreTooLargeTogetherGoAlone() async throws {
+    @Test(.timeLimit(.minutes(6))) func crossShardPopsTooLargeToBatchRunSeparately() async throws {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
@@ -125,7 +125,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aFlushLocksNoShardWhileAnotherIsDown() async throws {
+    @Test(.timeLimit(.minutes(3))) func flushLocksNoShardWhileAnotherShardIsDown() async throws {
         let shards = "  low: { keys: \"..b\", nodes: [dc1] }\n  high: { keys: \"b..\", nodes: [dc2] }"
         try await withCluster(try Cluster(shards: shards)) { cluster in
             try cluster.startAll()
@@ -140,7 +140,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aTransactionAcrossShardsEmptiesOneDatabaseOfSeveral() async throws {
+    @Test(.timeLimit(.minutes(3))) func crossShardTransactionFlushesOnlySelectedDatabase() async throws {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2", "bc", "3", "another", "4")
@@ -161,7 +161,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func neighbouringWritesAcrossShardsKeepTheirEvents() async throws {
+    @Test(.timeLimit(.minutes(3))) func consecutiveCrossShardWritesEachPublishAnEvent() async throws {
         try await withCluster { cluster in
             try cluster.startServing(seconds: 30)
             let client = try RESPClient(cluster.nodes[0].client, seconds: 20)

@@ -5,7 +5,7 @@ import Testing
 
 extension ClusterTests {
     /// The old file gives dc4 the removed shard `low`, and a spare replica of `high`.
-    @Test(.timeLimit(.minutes(5))) func aNodeThatComesBackEmptyDoesNotServeARemovedShard() async throws {
+    @Test(.timeLimit(.minutes(5))) func wipedNodeDoesNotServeRemovedShard() async throws {
         let first = "  low: { keys: ..m, nodes: [dc4] }\n  high: { keys: m.., nodes: [dc1] }"
         let merged = "  low: { keys: ..m, nodes: [dc4], into: high }\n  high: { keys: \"*\", nodes: [dc1] }"
         try await withCluster(try Cluster(nodeCount: 4, shards: first)) { cluster in
@@ -34,7 +34,7 @@ extension ClusterTests {
     }
 
     /// The old file predates `replace: automatic`. It makes dc3 a witness of `low`, places `high` elsewhere, and lacks `top`.
-    @Test(.timeLimit(.minutes(5))) func aNodeThatComesBackEmptyWithAnOldFileGetsItsVotesByItself() async throws {
+    @Test(.timeLimit(.minutes(5))) func wipedNodeWithOldClusterFileBecomesVoterAutomatically() async throws {
         let first = "  low: { keys: ..m }\n  high: { keys: m.., nodes: [dc1, dc2] }"
         try await withCluster(try Cluster(shards: first)) { cluster in
             try cluster.startAll()
@@ -53,7 +53,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(5))) func aVolumeThatIsMountedLateIsSetAsideAndItsNodeVotesAgain() async throws {
+    @Test(.timeLimit(.minutes(5))) func lateMountedVolumeIsSetAsideAndNodeVotesAgain() async throws {
         try await withCluster(try Cluster(shards: CheckedCluster.shard, settings: "replace: automatic")) { cluster in
             let late = cluster.nodes[2]
             try cluster.startAll()
@@ -69,7 +69,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(5))) func aLedgerThatIsLostBeforeTheBootstrapStopsNothing() async throws {
+    @Test(.timeLimit(.minutes(5))) func clusterStartsWhenLedgerIsLostBeforeBootstrap() async throws {
         try await withCluster { cluster in
             try cluster.start(cluster.nodes[1])
             cluster.expect(Deadline(60).wait { cluster.status(cluster.nodes[1]) != nil }, "it does not start")
@@ -81,7 +81,7 @@ extension ClusterTests {
     }
 
     /// The empty replicas that replace the lost ones must not bootstrap the shard again.
-    @Test(.timeLimit(.minutes(5))) func aShardThatHasLostAllLedgersWaitsAndCanBeSalvaged() async throws {
+    @Test(.timeLimit(.minutes(5))) func shardThatLostAllLedgersWaitsAndCanBeSalvaged() async throws {
         try await withCluster(try Cluster(settings: "replace: automatic")) { cluster in
             try cluster.startAll()
             for key in ["a", "b"] { cluster.insist("SET", key, "kept") }
@@ -100,7 +100,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(5))) func aSalvagePrefersAReplicaThatWasSetAsideToOneThatLags() async throws {
+    @Test(.timeLimit(.minutes(5))) func salvagePrefersSetAsideReplicaToLaggingOne() async throws {
         try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
             try cluster.startAll()
             cluster.insist("SET", "k", "old")
@@ -117,7 +117,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(5))) func aSalvageSavesEitherHalfOfASplit() async throws {
+    @Test(.timeLimit(.minutes(5))) func salvageRecoversEitherHalfOfSplitWhenOtherIsLost() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: '*' }")) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "z", "1")

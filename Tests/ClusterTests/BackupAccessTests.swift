@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(4))) func everyRestoreHasTheUsersOfACLCommands() async throws {
+    @Test(.timeLimit(.minutes(4))) func everyKindOfRestoreKeepsUsersSetByACLCommands() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let (node, files) = (cluster.nodes[0], FileManager.default)
             func path(_ name: String) -> String { "\(cluster.directory)/\(name)" }
@@ -86,7 +86,7 @@ extension ClusterTests {
     }
 
     /// The far node advertises the address of the near one, and both clusters have the same names.
-    @Test(.timeLimit(.minutes(3))) func aBackupSavesTheClusterAtItsEndpoint() async throws {
+    @Test(.timeLimit(.minutes(3))) func backupUsesGivenEndpointInsteadOfAdvertisedAddress() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let (far, address) = (cluster.directory + "/far", SocketAddress(host: "127.0.0.2", port: cluster.nodes[0].client.port))
             try String(contentsOfFile: cluster.configuration, encoding: .utf8).replacing("http:", with: "listen: 127.0.0.2, http:")

@@ -5,7 +5,7 @@ import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "tar") != nil, "no tar"))
-    func aStreamIsRestoredWholeOrLeavesNothing() async throws {
+    func backupStreamIsRestoredCompletelyOrLeavesNothing() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
             let node = cluster.nodes[0]
             let (backup, restore) = ("decree backup --endpoint \(node.client) --out", "decree restore --from - --node \(node.name) --data")
@@ -42,7 +42,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aFollowerChangesNoCopiedFileAndAnUnfinishedCopyLosesNothing() async throws {
+    @Test(.timeLimit(.minutes(3))) func continuousBackupFilesAreImmutableAndPartialCopiesRestore() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
             let (files, bucket) = (FileManager.default, cluster.directory + "/bucket")
             try cluster.startAll()
@@ -88,7 +88,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aFollowerOfARemovedShardBeginsNoFilesWithoutACopy() async throws {
+    @Test(.timeLimit(.minutes(3))) func continuousBackupOfRemovedShardStartsNoNewFileUntilCopied() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
             try cluster.startAll()
             var follower = try cluster.startFollower()

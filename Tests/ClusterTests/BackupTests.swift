@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(2))) func aBackupHoldsWhatWasAcknowledgedThoughTheNodeThatIsAskedLacksIt() async throws {
+    @Test(.timeLimit(.minutes(2))) func backupThroughIsolatedNodeHasAllAcknowledgedWrites() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             let (cutOff, others) = (cluster.nodes[2], Array(cluster.nodes.dropLast()))
@@ -31,7 +31,7 @@ extension ClusterTests {
     }
 
     /// One client writes the keys 0, 1, 2 and so on, one after the other.
-    @Test(.timeLimit(.minutes(3))) func aBackupUnderLoadHoldsAPrefixOfTheWritesAndIsRestoredRowForRow() async throws {
+    @Test(.timeLimit(.minutes(3))) func backupUnderLoadHasPrefixOfWritesAndRestoresExactly() async throws {
         try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
             try cluster.startServing()
             let acknowledged = Atomic(0)
@@ -77,7 +77,7 @@ extension ClusterTests {
     }
 
     /// Together the backups request more chunks concurrently than a replica accepts.
-    @Test(.timeLimit(.minutes(3))) func backupsOfOneShardAtTheSameTimeAllGetEachChunk() async throws {
+    @Test(.timeLimit(.minutes(3))) func concurrentBackupsOfOneShardAreAllComplete() async throws {
         try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
             try cluster.startServing()
             let value = String(repeating: "v", count: 100_000)
@@ -99,7 +99,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aBackupThatCannotBeWrittenSaysWhichFileAndBlamesNoNode() async throws {
+    @Test(.timeLimit(.minutes(2))) func backupWriteFailureNamesTheFileAndNotANode() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             let out = cluster.directory + "/backup"

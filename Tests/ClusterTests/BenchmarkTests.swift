@@ -52,7 +52,7 @@ extension ClusterTests {
                 ("overwrites", 900, "ledgers"), ("reader", 1, "tables"), ("backup", 1, "backup"), ("split", 1, "p99"), ("grow", 1, "p99"),
                 ("datacenter", 4, "after the loss"), ("large", 40, "longest wait"),
             ], oneIn: 4))
-    func eachScenarioOfTheClusterBenchmarkMeasuresAndLosesNothing(scenarios: String, size: Int, figure: String) throws {
+    func eachClusterBenchmarkScenarioReportsFiguresAndLosesNothing(scenarios: String, size: Int, figure: String) throws {
         let options = "--scenarios \(scenarios) --sizes \(size) --seconds 0.3 --rest 0.1 --keys 40 --rate 20 --kills 1"
         let findings = try measure(ClusterBenchmark.parse(words(options)).run).findings
         for scenario in scenarios.split(separator: " ") {
@@ -63,7 +63,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func theRecoveryBenchmarkDoesNotWaitForAServerThatWantsAPassword() throws {
+    @Test(.timeLimit(.minutes(2))) func recoveryBenchmarkFailsFastIfServerRequiresPassword() throws {
         let server = "DECREE_PASSWORD=correct-horse '\(DecreeExecutable.path)' serve --data {dir} --port {port}"
         let failure = #expect(throws: BenchFailure.self) {
             try measure(Recovery.parse(words("--scenarios all") + ["--server", server]).run)
@@ -72,7 +72,7 @@ extension ClusterTests {
         #expect(failure?.description.contains("waited") == false)
     }
 
-    @Test(.timeLimit(.minutes(3))) func withoutAQuotaTheGainOfMoreMachinesIsTheRatioOfTheBusiestNodesTimes() throws {
+    @Test(.timeLimit(.minutes(3))) func gainWithoutCPUQuotaIsEstimatedFromBusiestNodesCPUTime() throws {
         let options = "--scenarios machines --sizes 6 --seconds 0.3 --keys 40 --quota 0"
         let findings = try measure(ClusterBenchmark.parse(words(options)).run).findings
         try #require(findings.count == 8)
@@ -96,7 +96,7 @@ extension ClusterTests {
         #expect(findings.allSatisfy { $0.figures.contains { $0.name == "memory" && $0.value > 0 } })
     }
 
-    @Test(.timeLimit(.minutes(2))) func aComparisonAtAFixedRateCountsWhatWasNeverSent() throws {
+    @Test(.timeLimit(.minutes(2))) func fixedRateComparisonCountsUnsentRequests() throws {
         let options = "--systems decree --workloads set --clients 1 --seconds 0.3 --keys 100 --rate 5000000"
         let figures = try measure(Comparison.parse(words(options)).run).findings.flatMap(\.figures)
         #expect(figures.contains { $0.name == "never sent" && $0.value > 0 })
@@ -113,7 +113,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(4)), .enabled(if: !installedPeers.isEmpty, "neither Valkey nor Kvrocks"), arguments: installedPeers)
-    func aPeerWithoutFailoverLosesNoWriteWhenItsPrimaryRestarts(system: String) throws {
+    func otherSystemWithoutFailoverLosesNoWriteOnPrimaryRestart(system: String) throws {
         let options: String = "--systems \(system) --scenarios leader --clients 4 --rate 50"
         let report: FindingReport = try measure(Recovery.parse(words(options, ports: 323)).run)
         #expect(report.findings.flatMap(\.figures).contains { $0.name == "lost writes" })
@@ -121,7 +121,7 @@ extension ClusterTests {
         #expect(report.notes.contains { $0.contains("no failover") })
     }
 
-    @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "etcd") != nil, "no etcd")) func etcdIsLeftOutOfWhatItCannotRun() throws {
+    @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "etcd") != nil, "no etcd")) func comparisonSkipsWorkloadsThatEtcdCannotRun() throws {
         let options: String = "--systems etcd --workloads get get-pipelined hgetall --clients 2 --seconds 0.2 --keys 30"
         let report: FindingReport = try measure(Comparison.parse(words(options, ports: 113)).run)
         #expect(report.findings.map(\.scenario) == ["get"])
@@ -133,7 +133,7 @@ extension ClusterTests {
     @Test(
         .timeLimit(.minutes(10)), .enabled(if: Soak.isRunning, "long, see make soak"),
         .enabled(if: DecreeExecutable.isOptimized, "needs the optimized program: see make test-long"))
-    func anOverviewHasEachFigureOfTheDocs() throws {
+    func overviewFillsEveryTableAndChartInDocs() throws {
         let root: String = try emptyDocs()
         defer { try? FileManager.default.removeItem(atPath: root) }
         let options: [String] = words("--systems decree --rounds 1 --seconds 1 --keys 200") + ["--docs", root]
@@ -148,7 +148,7 @@ extension ClusterTests {
         #expect(bars == [6, 2, 6, 4, 4, 12])
     }
 
-    @Test(.timeLimit(.minutes(3))) func anOverviewKeepsTheTableOfAPartThoughTheNextPartFails() throws {
+    @Test(.timeLimit(.minutes(3))) func overviewKeepsFinishedPartsWhenLaterPartFails() throws {
         let root: String = try emptyDocs()
         defer { try? FileManager.default.removeItem(atPath: root) }
         let program: String = root + "/decree"
@@ -165,7 +165,7 @@ extension ClusterTests {
         #expect(Set(saved) == ["large/large"])
     }
 
-    @Test(.timeLimit(.minutes(2))) func noWriteIsFasterThanTheDistancesAllow() throws {
+    @Test(.timeLimit(.minutes(2))) func wanWriteLatencyIsAtLeastShortestRoundTrip() throws {
         let report = try measure(Wan.parse(words("--rtt 4 6 8 --seconds 1 --mix 50 --mix-rate 50 --keys 100")).run)
         let writes = report.findings.filter { $0.scenario == "write" }
         let medians: [Double] = writes.flatMap(\.figures).filter { $0.name == "p50" }.map(\.value)
@@ -179,7 +179,7 @@ extension ClusterTests {
         #expect(report.html.contains("<svg"))
     }
 
-    @Test(.timeLimit(.minutes(2))) func aBenchmarkMeasuresNoOtherClusterInTheServersPlace() async throws {
+    @Test(.timeLimit(.minutes(2))) func benchmarkFailsIfItsPortIsInUse() async throws {
         try await withCluster { cluster in
             let node = cluster.nodes[0]
             try cluster.start(node)
@@ -189,12 +189,12 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aBenchmarkSaysThatAServerHasEnded() throws {
+    @Test(.timeLimit(.minutes(2))) func benchmarkReportsThatServerExited() throws {
         let complaint = failure(of: "/bin/false", port: Int(FreePorts.pick(23)[0]))
         #expect(complaint?.contains("of Decree has ended") == true, "it says \(complaint ?? "nothing")")
     }
 
-    @Test(.timeLimit(.minutes(2))) func aReportDoesNotReplaceAPipe() throws {
+    @Test(.timeLimit(.minutes(2))) func benchmarkRefusesNamedPipeAsReportFile() throws {
         let pipe = NSTemporaryDirectory() + "decree-pipe-\(UUID().uuidString)"
         try #require(mkfifo(pipe, 0o600) == 0)
         defer { for suffix in ["", ".log"] { unlink(pipe + suffix) } }
@@ -206,7 +206,7 @@ extension ClusterTests {
         #expect(try String(contentsOfFile: pipe + ".log", encoding: .utf8).contains("is not a regular file"))
     }
 
-    @Test(.timeLimit(.minutes(2))) func aBenchmarkThatIsInterruptedLeavesNothing() throws {
+    @Test(.timeLimit(.minutes(2))) func interruptedBenchmarkRemovesItsDataFiles() throws {
         let directory = NSTemporaryDirectory() + "decree-interrupted-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: "\(directory)/data", withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: directory) }
@@ -230,13 +230,13 @@ extension ClusterTests {
             ("compare --systems decree --mixes set --clients 1 --seconds 0.3 --keys 40 --rounds 1000", "set, Decree: throughput"),
             ("recovery --systems decree --scenarios all --sizes 100 --clients 4 --rounds 1000", "acknowledged writes lost"),
         ])
-    func aBenchmarkThatIsInterruptedKeepsItsFigures(options: String, line: String) throws {
+    func interruptedBenchmarkSavesItsFigures(options: String, line: String) throws {
         let json: String = try interrupt(words(options), after: line)
         #expect(json.contains(#""round" : 1"#))
         #expect(json.contains("was interrupted"))
     }
 
-    @Test(.timeLimit(.minutes(2))) func aLoadThatIsInterruptedReportsWhatItHasMeasured() async throws {
+    @Test(.timeLimit(.minutes(2))) func interruptedLoadReportsItsMeasurements() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             let options: [String] = ["run", "--endpoint", "\(cluster.nodes[0].client)", "--warm-up", "0", "--seconds", "1000"]

@@ -7,7 +7,7 @@ import Testing
 extension ClusterTests {
     /// Decree's central promise: any process may be killed at any moment and started again.
     @Test("keeps every write that it acknowledged, whatever is killed or paused", .timeLimit(.minutes(10)))
-    func chaos() async throws {
+    func randomKillsAndPausesLoseNoAcknowledgedWrite() async throws {
         let seed = TestSeeds.first
         print("chaos: DECREE_SEED=\(seed)")
         try await withCluster { try Self.runChaos($0, seed: seed) }

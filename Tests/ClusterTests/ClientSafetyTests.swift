@@ -5,7 +5,7 @@ import Glibc
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(3))) func scriptsGetShortCursorsAndAnnounceNoPrimary() async throws {
+    @Test(.timeLimit(.minutes(3))) func scriptsGetLuaSafeCursorsAndCannotPublishSentinelEvents() async throws {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
@@ -50,7 +50,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aQuickWriteAcrossShardsOvertakesNoSlowOne() async throws {
+    @Test(.timeLimit(.minutes(3))) func fastCrossShardWriteDoesNotOvertakeSlowOne() async throws {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
@@ -65,7 +65,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func oneShardWithoutAMajorityEmptiesTheCaches() async throws {
+    @Test(.timeLimit(.minutes(3))) func trackingInvalidatesAllKeysWhenOneShardLosesQuorum() async throws {
         let shards = "  low: { keys: \"..b\", nodes: [dc1] }\n  high: { keys: \"b..\" }"
         try await withCluster(try Cluster(shards: shards)) { cluster in
             try cluster.startAll()

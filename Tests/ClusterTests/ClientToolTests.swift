@@ -13,7 +13,7 @@ extension ClusterTests {
         }()
 
         @Test(.timeLimit(.minutes(3)), .enabled(if: program("redis-cli") != nil, "redis-cli is not installed"))
-        func redisCLI() async throws {
+        func redisCLIWorksThroughEveryNode() async throws {
             let tool = try #require(Program.path(of: "redis-cli"))
             try await withRunningCluster { cluster in
                 for (index, node) in cluster.nodes.enumerated() {
@@ -37,7 +37,7 @@ extension ClusterTests {
         }
 
         @Test(.timeLimit(.minutes(3)), .enabled(if: program("redis-benchmark") != nil, "redis-benchmark is not installed"))
-        func redisBenchmark() async throws {
+        func redisBenchmarkRunsWithoutErrors() async throws {
             let tool = try #require(Program.path(of: "redis-benchmark"))
             try await withRunningCluster { cluster in
                 for (node, shard) in zip(cluster.nodes, ["a", "b", "a"]) {
@@ -51,7 +51,7 @@ extension ClusterTests {
         }
 
         @Test(.timeLimit(.minutes(3)), .enabled(if: hasRedisPy, "redis-py is not installed"))
-        func redisPy() async throws {
+        func redisPyWorksThroughEveryNode() async throws {
             let python = try #require(Program.path(of: "python3"))
             try await withRunningCluster { cluster in
                 for node in cluster.nodes {

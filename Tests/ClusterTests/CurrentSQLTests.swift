@@ -59,7 +59,7 @@ extension Cluster {
 }
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(3))) func sqlShowsWhatOnlyTheLogsHaveOrSaysSo() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlIncludesUnappliedLogEntriesOrReportsWhyNot() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..b\" }\n  b: { keys: \"b..\" }")) { cluster in
             let data = cluster.data(of: cluster.nodes[0])
             try cluster.startAll()
@@ -95,7 +95,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func sqlShowsOddKeysOfAllShards() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlShowsUnusualKeysFromAllShards() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..b\" }\n  b: { keys: \"b..\" }")) { cluster in
             let node = cluster.nodes[0]
             try cluster.startServing()
@@ -132,7 +132,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func sqlShowsMovedKeysOnceOrSaysSo() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlShowsMovedKeysOnceOrReportsConcurrentMove() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let node = cluster.nodes[0]
             try cluster.startAll()
@@ -154,7 +154,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func theSQLShellFollowsABusyNodeAndEndsCleanly() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlShellWorksOnBusyNodeAndCleansUpOnExit() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let node = cluster.nodes[0]
             try cluster.startAll()

@@ -53,7 +53,7 @@ extension ClusterTests {
         /// `DECREE_DAMAGES` selects all damages, and `DECREE_DAMAGED` those whose names match a pattern.
         @Test(
             .timeLimit(.minutes(120)), arguments: [(1, ["killed", "stopped"]), (3, ["killed", "stopped"]), (1, ["plain", "followed"])])
-        func damageToAnyFileIsMendedOrNamed(nodeCount: Int, folders: [String]) async throws {
+        func damageToAnyFileIsRepairedOrReported(nodeCount: Int, folders: [String]) async throws {
             try await withCluster(try Specimen.cluster(nodeCount: nodeCount)) { origin in
                 let specimen = try Specimen(origin, withBackups: folders[0] == "plain")
                 let all = try folders.flatMap { folder in try Self.damages(of: specimen, folder).map { (folder: folder, damage: $0) } }
@@ -88,7 +88,7 @@ extension ClusterTests {
                 .filter { "\(specimen.nodeCount) \(folder) \($0)".contains(pattern) }
         }
 
-        @Test(.timeLimit(.minutes(5))) func aReplacementSurvivesKillsOfEitherEnd() async throws {
+        @Test(.timeLimit(.minutes(5))) func nodeReplacementSurvivesKillOfAnyNode() async throws {
             let seed = TestSeeds.first
             print("replacement: DECREE_SEED=\(seed)")
             try await withCluster(try Cluster(shards: CheckedCluster.shard, settings: Self.shortLog)) { cluster in
@@ -123,7 +123,7 @@ extension ClusterTests {
 
         /// Fills the disk of a follower, then that of the leader, then both.
         @Test(.timeLimit(.minutes(5)), .enabled(if: canMount, "needs the right to mount a file system"))
-        func fullDisksLoseNothingAndStopOnlyWritesWithoutAMajority() async throws {
+        func fullDisksLoseNothingAndBlockWritesOnlyIfMajorityIsFull() async throws {
             try await withCluster(try Cluster(shards: CheckedCluster.shard, settings: Self.shortLog)) { cluster in
                 defer { for node in cluster.nodes { _ = try? Program.run(["umount", "--lazy", cluster.data(of: node)]) } }
                 for disk in cluster.nodes.map(cluster.data) {

@@ -4,7 +4,7 @@ import Testing
 
 /// A tool exits with 0 only if it completed its job.
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(3))) func toolsThatLeaveTheirJobUndoneFail() async throws {
+    @Test(.timeLimit(.minutes(3))) func toolsExitNonZeroWhenTheyCannotFinish() async throws {
         try await withCluster(try Cluster(nodeCount: 2, shards: "  all: { keys: '*', leader: dc1 }")) { cluster in
             let (file, endpoint) = ("--config \(cluster.configuration)", "--endpoint \(cluster.nodes[0].client)")
             try cluster.script(
@@ -22,13 +22,13 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aComparisonWithoutASuccessFails() throws {
+    @Test(.timeLimit(.minutes(2))) func comparisonFailsIfNoRequestSucceeds() throws {
         let options = "--systems decree --workloads set --clients 1 --keys 10 --seconds 0.000000001 --port \(FreePorts.pick(40)[0])"
         let words = "bench compare \(options) --directory".split(separator: " ").map(String.init) + [NSTemporaryDirectory()]
         expect(try Program.run([DecreeExecutable.path] + words, seconds: 100), endsWith: 69, says: "loads without a success")
     }
 
-    @Test func trustFailsIfItLeavesADispute() throws {
+    @Test func trustFailsIfTablesStillDiffer() throws {
         let dispute = #""dispute": {"slot": 8, "tables": [{"node": "dc1", "hash": "1"}, {"node": "dc2", "hash": "2"}]}"#
         expect(try StandInNode.run("trust", "--node", "dc1", replica: dispute), endsWith: 0, says: "the table of dc1 counts as correct")
         expect(try StandInNode.run("trust", "--node", "dc3", replica: dispute), endsWith: 78, says: "the tables of all still differ")

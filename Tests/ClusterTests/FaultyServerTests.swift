@@ -31,19 +31,19 @@ extension ClusterTests {
             try? FileManager.default.removeItem(atPath: folder)
         }
 
-        @Test func onlyThePowerCutFindsThatSyncsAreIgnored() throws {
+        @Test func onlyPowerCutScenarioDetectsIgnoredSyncs() throws {
             let words = benchmark("--scenarios all power --sizes 300", server: try decree(preloading: Self.ignoredSyncs))
             let output = try Self.output(of: words, exitCode: 69)
             #expect(output.contains(/out of bounds: power, Your server: lost writes [\d,]+\n/), "\(output)")
         }
 
-        @Test func thePowerCutFindsAnAnswerBeforeTheSyncsEnd() throws {
+        @Test func powerCutDetectsReplyBeforeSyncCompletes() throws {
             let words = benchmark("--scenarios power --sizes 100 101", server: try decree(preloading: Self.earlyAnswers))
             #expect(try Self.output(of: words, exitCode: 69).contains("out of bounds: power, Your server: lost writes"))
         }
 
         /// The wrapper script stays the server's parent, so this also checks that the kill reaches child processes.
-        @Test(.enabled(if: valkey != nil, "no Valkey")) func aControlThatLosesNothingFailsTheBenchmark() throws {
+        @Test(.enabled(if: valkey != nil, "no Valkey")) func benchmarkFailsIfLossyControlServerLosesNothing() throws {
             let script = "#!/bin/sh\n'\(try #require(valkey))' \"$@\" --appendfsync always\nexit\n"
             try script.write(toFile: folder + "/valkey-server", atomically: true, encoding: .utf8)
             chmod(folder + "/valkey-server", 0o755)
@@ -53,14 +53,14 @@ extension ClusterTests {
         }
 
         /// Under another supervisor the kernel refuses the seccomp filter, as an old kernel does.
-        @Test(.enabled(if: valkey != nil, "no Valkey")) func aChangedBitIsFoundAlsoWhereThePowerCannotBeCut() throws {
+        @Test(.enabled(if: valkey != nil, "no Valkey")) func flippedBitIsDetectedWhenPowerCutIsUnavailable() throws {
             let words = benchmark("--sizes 100 --keys 100 --repair-seconds 2", server: durableValkey + " --dir {dir}")
             let output = try DiskSupervisor(delay: nil).launch { try Self.output(of: words, exitCode: 69) }
             #expect(output.contains("The scenario power is left out"))
             #expect(output.contains("out of bounds: damage, Your server: wrong answers 1"))
         }
 
-        @Test(.enabled(if: valkey != nil, "no Valkey")) func aServerWithItsDataElsewhereIsRefused() throws {
+        @Test(.enabled(if: valkey != nil, "no Valkey")) func serverWithDataOutsideGivenDirectoryIsRefused() throws {
             let words = benchmark("", server: durableValkey + " --dir \(folder) --logfile {dir}/log")
             #expect(try Self.output(of: words, exitCode: 64).contains("keep all its data in {dir}"))
         }

@@ -5,7 +5,7 @@ import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(3)), arguments: [false, true])
-    func aFollowerKeepsTheLastStateOfALostCluster(comesBackOlder: Bool) async throws {
+    func continuousBackupKeepsLastStateOfLostCluster(comesBackOlder: Bool) async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let (data, files) = (cluster.data(of: cluster.nodes[0]), FileManager.default)
             try cluster.startAll()
@@ -37,7 +37,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), arguments: [0, 5])
-    func aFollowerNoticesSlotsThatAreUsedAgain(followedWrites: Int) async throws {
+    func continuousBackupDetectsSlotsReusedAfterRollback(followedWrites: Int) async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let (data, files) = (cluster.data(of: cluster.nodes[0]), FileManager.default)
             try cluster.startAll()
@@ -62,7 +62,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aFollowerKeepsAGenerationThatItCouldNotCompare() async throws {
+    @Test(.timeLimit(.minutes(3))) func continuousBackupKeepsGenerationFromBeforeLogGap() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }", settings: "limits: { log-slots: 1000 }")) {
             cluster in
             try cluster.startAll()
@@ -92,7 +92,7 @@ extension ClusterTests {
     }
 
     /// Replaces each file in turn with its version from before a split. All other files are from after it.
-    @Test(.timeLimit(.minutes(4))) func aCopyOfARunningFollowerRestoresTheInstantThatItNames() async throws {
+    @Test(.timeLimit(.minutes(4))) func copyOfRunningContinuousBackupRestoresToReportedTime() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
             let (files, early, copy) = (FileManager.default, cluster.directory + "/early", cluster.directory + "/copy")
             try cluster.startAll()

@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(5))) func aFollowerReachesEveryInstantAcrossASplitAndAMerge() async throws {
+    @Test(.timeLimit(.minutes(5))) func continuousBackupRestoresAnyTimeAcrossSplitAndMerge() async throws {
         try await withCluster(try Cluster(shards: Bank.shards)) { cluster in
             try cluster.startServing()
             let (bank, out) = (Bank(), cluster.directory + "/followed")
@@ -64,7 +64,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aStoppedNodeGivesBackWhatAFlushTookInOtherShards() async throws {
+    @Test(.timeLimit(.minutes(3))) func restoreBeforeFlushRecoversKeysIntoDifferentShards() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             cluster.insist("FUNCTION", "LOAD", "#!lua name=own\nredis.register_function('one', function() return 1 end)")
@@ -101,7 +101,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aRestoreThatLacksAPartOfAnAddedShardIsRefused() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreIsRefusedIfSourcesLackPartOfAddedShard() async throws {
         let first = "  a: { keys: \"..m\", nodes: [dc1] }\n"
         try await withCluster(try Cluster(nodeCount: 2, shards: first)) { cluster in
             try cluster.startServing()
@@ -119,7 +119,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func keysThatHaveMovedComeFromTheirNewShardIfTheFormerOneLags() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreTakesMovedKeysFromNewShardIfOldShardLags() async throws {
         let settings = "limits: { log-slots: 1000 }"
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }", settings: settings)) {
             cluster in
@@ -150,7 +150,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aFollowerBeginsAgainAfterARestoreIntoOtherShards() async throws {
+    @Test(.timeLimit(.minutes(3))) func continuousBackupRestartsAfterRestoreIntoDifferentShards() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
             try cluster.startServing()
             cluster.insist("SET", "a:kept", "1")
@@ -168,7 +168,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func shardsWithoutKeysHoldUpNeitherAFollowerNorARecovery() async throws {
+    @Test(.timeLimit(.minutes(3))) func shardsWithoutKeysBlockNeitherContinuousBackupNorRecovery() async throws {
         let first = "  a: { keys: \"..g\", nodes: [dc2, dc3] }\n  b: { keys: \"g..m\" }"
         try await withCluster(try Cluster(shards: first)) { cluster in
             try cluster.startAll()
@@ -195,7 +195,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func theLastNodeRecoversAndTheClusterGrowsAgain() async throws {
+    @Test(.timeLimit(.minutes(3))) func clusterRecoversFromLastNodeAndGrowsAgain() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             let (lost, endpoint) = (Array(cluster.nodes.prefix(2)), ["--endpoint", "\(cluster.nodes[2].client)"])

@@ -5,7 +5,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(4))) func aGrownClusterIsRestoredAndRecoveredFromItsLaterNodes() async throws {
+    @Test(.timeLimit(.minutes(4))) func grownClusterIsRestoredAndRecoveredFromAddedNodes() async throws {
         try await withCluster { cluster in
             try cluster.startAlone()
             try cluster.grow()
@@ -37,7 +37,7 @@ extension ClusterTests {
     @Test(
         .timeLimit(.minutes(4)),
         arguments: Soak.sample(FirstNodesPast.allCases, oneIn: 3))
-    func aGrownClustersFirstNodeEndsItsSecondCluster(past: FirstNodesPast) async throws {
+    func firstNodeThatStartedSeparateClusterExitsWhenPeersReturn(past: FirstNodesPast) async throws {
         try await withCluster { cluster in
             let (first, files, image) = (cluster.nodes[0], FileManager.default, cluster.directory + "/image")
             let data = cluster.data(of: first)
@@ -78,7 +78,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aGrownClustersFollowerComesBackFromASecondCluster() async throws {
+    @Test(.timeLimit(.minutes(4))) func continuousBackupReturnsToGrownClusterFromSeparateOne() async throws {
         try await withCluster { cluster in
             try cluster.startAlone()
             try cluster.grow()
@@ -98,7 +98,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aGrownClustersNodesDoNotEndANodeThatWasRestoredAlone() async throws {
+    @Test(.timeLimit(.minutes(4))) func nodeRestoredAloneIsNotStoppedByItsFormerPeers() async throws {
         try await withCluster { cluster in
             try cluster.startAlone()
             try cluster.grow()
@@ -116,7 +116,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aGrownClustersNodeDoesNotEndAReplacedNodeOfTheRestoredOne() async throws {
+    @Test(.timeLimit(.minutes(4))) func replacedNodeOfRestoredClusterIsNotStoppedByFormerPeer() async throws {
         try await withCluster(try Cluster(nodeCount: 4, shards: "  all: { keys: \"*\" }")) { cluster in
             try cluster.startAlone()
             try cluster.grow()
@@ -146,7 +146,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aForgottenNodeDoesNotEndASmallerNewCluster() async throws {
+    @Test(.timeLimit(.minutes(4))) func leftoverNodeDoesNotStopSmallerNewCluster() async throws {
         try await withCluster(try Cluster(nodeCount: 3, shards: "  all: { keys: \"*\" }")) { cluster in
             let (kept, forgotten) = (Array(cluster.nodes.prefix(2)), cluster.nodes[2])
             try cluster.startAll()
@@ -169,7 +169,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aGrownClustersFirstNodeMayGetOtherAddresses() async throws {
+    @Test(.timeLimit(.minutes(4))) func firstNodeCanChangeAddressesWhileClusterGrows() async throws {
         try await withCluster { cluster in
             let ports = FreePorts.pick(2).map { SocketAddress(host: "127.0.0.1", port: $0) }
             try cluster.writeFirstFile("  dc1: { datacenter: Datacenter1, peer: \(ports[0]), client: \(ports[1]) }")
@@ -183,7 +183,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aGrownClustersOutdatedFileHidesNoSplitFromARestore() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreWithOutdatedClusterFileDetectsMissingSplitShard() async throws {
         try await withCluster { cluster in
             try cluster.startAlone()
             try cluster.grow()

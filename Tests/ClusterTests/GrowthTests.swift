@@ -35,7 +35,7 @@ extension ClusterTests {
     }
 
     /// The new node has no cluster file of its own.
-    @Test(.timeLimit(.minutes(3))) func aNodeJoinsWithTheFileOfAnother() async throws {
+    @Test(.timeLimit(.minutes(3))) func joiningNodeFetchesClusterFileFromPeer() async throws {
         try await withCluster(try Cluster(nodeCount: 4, shards: "  all: { keys: \"*\", nodes: [dc1, dc2, dc3] }")) { cluster in
             for node in cluster.nodes.dropLast() { try cluster.start(node) }
             let (first, last) = (cluster.nodes[0], cluster.nodes[3])
@@ -56,7 +56,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func nodesTakeANewClusterFileOnlyWhereThatIsSafe() async throws {
+    @Test(.timeLimit(.minutes(3))) func nodesAcceptOnlySafeClusterFileChanges() async throws {
         try await withCluster(try Cluster()) { cluster in
             try cluster.startServing()
             func stored() throws -> String { try String(contentsOfFile: cluster.configuration, encoding: .utf8) }

@@ -39,7 +39,7 @@ extension ClusterTests {
             cluster.expect(cluster.process(node)?.poll() == nil, "the process has ended")
         }
 
-        @Test(.timeLimit(.minutes(5)), arguments: [1, 3]) func aPipelineAtTheDamagedLeaderGetsAllItsAnswers(nodeCount: Int) async throws {
+        @Test(.timeLimit(.minutes(5)), arguments: [1, 3]) func pipelineGetsAllRepliesWhileLeaderRebuildsItsTable(nodeCount: Int) async throws {
             try await withCluster(try Cluster(nodeCount: nodeCount, shards: CheckedCluster.shard)) { cluster in
                 try Self.fill(cluster)
                 let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
@@ -66,7 +66,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func aSubscriberAtAHealingNodeGetsNoEventTwice() async throws {
+        @Test(.timeLimit(.minutes(5))) func subscriberGetsNoDuplicateEventsDuringTableChecks() async throws {
             try await withCluster(try Cluster(shards: CheckedCluster.shard, settings: "keyspace-events: EA")) { cluster in
                 try Self.fill(cluster)
                 let node = cluster.nodes[2]
@@ -99,7 +99,7 @@ extension ClusterTests {
         }
 
         /// The first node lags. Either its table has a flipped bit and the others have no table, or it is intact and the second is ruined.
-        @Test(.timeLimit(.minutes(5)), arguments: [true, false]) func aSalvageUsesAllThatIsSound(hasOtherLogs: Bool) async throws {
+        @Test(.timeLimit(.minutes(5)), arguments: [true, false]) func salvageCombinesIntactTablesAndLogsOfAllNodes(hasOtherLogs: Bool) async throws {
             try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
                 try cluster.startServing()
                 for number in 40..<60 { cluster.insist("SET", "a:user:\(number):balance", "value\(number)") }
@@ -122,7 +122,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func aLostRowStopsOnlyItsShardAndTheAdviceWorks() async throws {
+        @Test(.timeLimit(.minutes(5))) func damagedRowStopsOnlyItsShardAndAdvisedSalvageWorks() async throws {
             let shards = #"  shard1: { keys: "a*" }\#n  shard2: { keys: "b*" }"#
             try await withCluster(try Cluster(nodeCount: 1, shards: shards)) { cluster in
                 let node = cluster.nodes[0]
@@ -159,7 +159,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5)), arguments: [false, true]) func aStoppedReplicaIsReplacedOrMovedAway(isMoved: Bool) async throws {
+        @Test(.timeLimit(.minutes(5)), arguments: [false, true]) func replicaStoppedByDamageCanBeReplacedOrMoved(isMoved: Bool) async throws {
             try await withCluster { cluster in
                 let node = cluster.nodes[2]
                 try cluster.startServing()
@@ -180,7 +180,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func aStoppedShardDoesNotEndTheCheckOfTheOthersRanges() async throws {
+        @Test(.timeLimit(.minutes(5))) func startChecksKeyRangesOfOtherShardsDespiteDamagedShard() async throws {
             @Sendable func shards(_ keys: String) -> String {
                 zip("abc", keys).map { "  \($0): { keys: \"\($1)*\" }" }.joined(separator: "\n")
             }
@@ -195,7 +195,7 @@ extension ClusterTests {
         }
 
         /// The damaged pages have valid checksums, as after a memory fault.
-        @Test(.timeLimit(.minutes(5)), arguments: ["backup", "verify"]) func aToolThatFindsDamageTellsTheNode(tool: String) async throws {
+        @Test(.timeLimit(.minutes(5)), arguments: ["backup", "verify"]) func damageFoundByBackupOrVerifyMakesNodeRebuildTable(tool: String) async throws {
             try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
                 try Self.fill(cluster) {
                     try flipInIndex(Self.key, of: Self.table(cluster, 0))

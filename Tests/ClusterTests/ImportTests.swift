@@ -59,7 +59,7 @@ private struct Move: Sendable {
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func aScanDestroysNoKeysOnEitherSide() async throws {
+    func importByScanDestroysNoKeysInSourceOrCluster() async throws {
         try await withCluster { cluster in
             let move = try Move(cluster)
             defer { move.redis.stop() }
@@ -91,7 +91,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func anImportFollowsPopsAndRepairsKeysThatHaveExpiredWithoutIt() async throws {
+    func importReplicatesPopsAndRecopiesKeysThatExpiredEarly() async throws {
         try await withCluster { cluster in
             let move = try Move(cluster)
             defer { move.redis.stop() }
@@ -128,7 +128,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(4)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func anImportWritesEachChangeOnceThoughItAndItsNodeAreKilled() async throws {
+    func importAppliesEachChangeOnceDespiteKills() async throws {
         try await withCluster { cluster in
             let move = try Move(cluster)
             defer { move.redis.stop() }
@@ -187,7 +187,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func anImportFromAReplicaKeepsItsDatabaseAndNoticesWhatGoesWrong() async throws {
+    func importFromReplicaTracksDatabaseAndDetectsFailures() async throws {
         try await withCluster(try Cluster(settings: "limits: { value-bytes: 100 }")) { cluster in
             let move = try Move(cluster)
             defer { move.redis.stop() }
@@ -223,7 +223,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func filesAreImportedOrRefusedWholeAndAnExportHasTheSameKeys() async throws {
+    func fileImportIsAllOrNothingAndExportHasSameKeys() async throws {
         try await withCluster { cluster in
             let move = try Move(cluster)
             defer { move.redis.stop() }

@@ -6,7 +6,7 @@ extension ClusterTests {
     @Test(
         .timeLimit(.minutes(2)),
         .enabled(if: Program.path(of: "python3") != nil && Program.path(of: "strip") != nil, "needs python3 and strip"))
-    func whatIsInstalledIsRemovedAgain() async throws {
+    func uninstallRemovesEveryInstalledFile() async throws {
         try await withCluster { cluster in
             let root = cluster.directory + "/root"
             let package = URL(fileURLWithPath: #filePath).pathComponents.dropLast(3)

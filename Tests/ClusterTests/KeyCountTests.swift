@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(5))) func eachKeyCountsOnceWhileShardsAreSplitAndMerged() async throws {
+    @Test(.timeLimit(.minutes(5))) func dbsizeCountsEachKeyOnceDuringSplitAndMerge() async throws {
         try await withCluster(try Cluster(shards: "  low: { keys: '*' }")) { cluster in
             try cluster.startAll()
             for block in 0..<20 { cluster.insist(["MSET"] + (0..<500).flatMap { ["a\(block):\($0)", "", "z\(block):\($0)", ""] }) }

@@ -28,7 +28,7 @@ extension ClusterTests {
         cluster.expect(plan.ending == .exited(code) && plan.output.contains(text), "decree apply does not say '\(text)': \(plan)")
     }
 
-    @Test(.timeLimit(.minutes(4))) func aLeaderlessShardIsNotRemovedBecauseOtherNodesFilesSaySo() async throws {
+    @Test(.timeLimit(.minutes(4))) func applyRefusesToRemoveUnmergedLeaderlessShard() async throws {
         try await withCluster(try Cluster(nodeCount: 4, shards: Self.shards())) { cluster in
             try startWithMap(cluster)
             try takeMajorityOfLow(cluster)
@@ -41,7 +41,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aLeaderlessShardsMoveIsChecked() async throws {
+    @Test(.timeLimit(.minutes(4))) func applyRefusesUnsafeMoveOfLeaderlessShard() async throws {
         try await withCluster(try Cluster(nodeCount: 4, shards: Self.shards())) { cluster in
             try startWithMap(cluster)
             try takeMajorityOfLow(cluster)
@@ -50,7 +50,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aLeaderlessShardStillNeedsItsReplacement() async throws {
+    @Test(.timeLimit(.minutes(4))) func replaceFailsWhileOneOfTheNodesShardsIsLeaderless() async throws {
         let first = Self.shards(low: "nodes: [dc4]")
         try await withCluster(try Cluster(nodeCount: 4, shards: first)) { cluster in
             try startWithMap(cluster)

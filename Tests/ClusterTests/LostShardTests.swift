@@ -11,7 +11,7 @@ extension ClusterTests {
         private static let whole = "  low: { keys: '*', nodes: [dc1] }"
         private static let split = "  low: { keys: ..m, nodes: [dc1] }\n  high: { keys: m.., from: low, nodes: [dc2] }"
 
-        @Test(.timeLimit(.minutes(4))) func aShardWhoseVolumeIsLateServesNothingUntilItIsMounted() async throws {
+        @Test(.timeLimit(.minutes(4))) func shardRefusesCommandsUntilItsVolumeIsMounted() async throws {
             try await withCluster(try Cluster(shards: Self.whole)) { cluster in
                 let (late, volume) = (cluster.nodes[0], cluster.directory + "/volume")
                 try cluster.startAll()
@@ -31,7 +31,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4))) func aShardBeginsOnANodeWhoseDiskWasReplaced() async throws {
+        @Test(.timeLimit(.minutes(4))) func newShardBootstrapsOnNodeWhoseDiskWasReplaced() async throws {
             try await withCluster(try Cluster(shards: "  low: { keys: ..m }")) { cluster in
                 try cluster.startAll()
                 cluster.insist("SET", "a", "1")
@@ -42,7 +42,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4))) func aShardBeginsOnANodeWhoseLostReplicaWasMovedAway() async throws {
+        @Test(.timeLimit(.minutes(4))) func newShardBootstrapsOnNodeWhoseLostReplicaWasMoved() async throws {
             try await withCluster(try Cluster(nodeCount: 4, shards: "  low: { keys: ..m, nodes: [dc1, dc2, dc3] }")) { cluster in
                 let moved = "  low: { keys: ..m, nodes: [dc1, dc2, dc4] }"
                 try cluster.startAll()
@@ -56,7 +56,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4))) func aVolumeThatIsLateAfterARestoreIsNoticed() async throws {
+        @Test(.timeLimit(.minutes(4))) func shardOnUnrestoredVolumeRefusesCommandsAfterRestore() async throws {
             try await withCluster(try Cluster(shards: "  low: { keys: ..m }\n  high: { keys: m.., nodes: [dc3] }")) { cluster in
                 let backup = cluster.directory + "/backup"
                 try cluster.startAll()
@@ -75,7 +75,7 @@ extension ClusterTests {
         }
 
         /// The last node has no replica of the shard that identifies the cluster. Of four nodes, it has none of the map either.
-        @Test(.timeLimit(.minutes(4)), arguments: [3, 4]) func aDirectoryOfAFormerClusterAnswersForNoShard(nodeCount: Int) async throws {
+        @Test(.timeLimit(.minutes(4)), arguments: [3, 4]) func nodeWithDirectoryOfFormerClusterServesNoShard(nodeCount: Int) async throws {
             let (identifying, other) = ShardID(name: "low") < ShardID(name: "high") ? ("low", "high") : ("high", "low")
             let shards = "  \(identifying): { keys: ..m, nodes: [dc1] }\n  \(other): { keys: m.., nodes: [dc\(nodeCount)] }"
             try await withCluster(try Cluster(nodeCount: nodeCount, shards: shards)) { cluster in
@@ -105,7 +105,7 @@ extension ClusterTests {
         }
 
         @Test(.timeLimit(.minutes(4)), arguments: [false, true])
-        func aShardWithoutTheKeysThatItHadGotFailsEveryCheck(isSourceRemoved: Bool) async throws {
+        func shardThatLostItsSplitKeysFailsEveryHealthCheck(isSourceRemoved: Bool) async throws {
             try await withCluster(try Cluster(shards: Self.whole)) { cluster in
                 let (first, lost) = (cluster.nodes[0], cluster.nodes[1])
                 try cluster.startAll()
@@ -131,7 +131,7 @@ extension ClusterTests {
         }
 
         /// A restored cluster's map has epoch 1, which does not override a node's cluster file.
-        @Test(.timeLimit(.minutes(4))) func aFileFromBeforeASplitBeginsNoShardInARestoredCluster() async throws {
+        @Test(.timeLimit(.minutes(4))) func preSplitClusterFileBootstrapsNoShardInRestoredCluster() async throws {
             try await withCluster(try Cluster(shards: Self.whole)) { cluster in
                 let (lost, backup, oldFile) = (cluster.nodes[0], cluster.directory + "/backup", cluster.directory + "/old.yaml")
                 try cluster.writeConfiguration(shards: Self.whole, to: oldFile)
@@ -165,7 +165,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4))) func aShardThatHasPassedAllItsKeysOnIsNoLoss() async throws {
+        @Test(.timeLimit(.minutes(4))) func losingMergedShardsOnlyReplicaLosesNoKeys() async throws {
             let first = "  low: { keys: ..g }\n"
             let merged = "  middle: { keys: g..p, from: low, nodes: [dc2], into: high }\n  high: { keys: g.. }"
             try await withCluster(try Cluster(shards: "  low: { keys: ..p }\n  high: { keys: p.. }")) { cluster in

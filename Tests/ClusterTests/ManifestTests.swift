@@ -8,7 +8,7 @@ extension ClusterTests {
         @Test(
             .timeLimit(.minutes(10)), .enabled(if: Container.isAvailable, "needs root, ip, nft and util-linux"),
             arguments: ["compose", "kubernetes"])
-        func theClusterNeedsNoOperator(manifest: String) async throws {
+        func containersSurviveUpdatesAndFaultsWithoutAnOperator(manifest: String) async throws {
             let specs = try manifest == "compose" ? ComposeFile.containers() : KubernetesFile().containers()
             try #require(specs.count == 3)
             let namespaces = try Namespaces()
@@ -42,7 +42,7 @@ extension ClusterTests {
         }
 
         /// Checks the settings that `Orchestrator` assumes.
-        @Test func kubernetesStartsAndNamesAllPodsAndEvictsOne() throws {
+        @Test func kubernetesManifestHasSettingsThatOrchestratorAssumes() throws {
             let file = try KubernetesFile()
             let set = try file.object("StatefulSet").spec
             let names = try file.object("Service", named: set.serviceName.text).spec
@@ -75,14 +75,14 @@ extension ClusterTests {
             #expect(protocols == ["TCP", "UDP"])
         }
 
-        @Test func bothNameTheImageOfThisRelease() throws {
+        @Test func bothManifestsUseImageOfThisRelease() throws {
             let version = try Program.run([DecreeExecutable.path, "--version"]).output.drop { !$0.isNumber }.prefix { !$0.isWhitespace }
             for path in ["packaging/compose/compose.yaml", "packaging/kubernetes/decree.yaml"] {
                 #expect(try ContainerSpec.text(of: path).contains("image: localhost/decree:\(version)\n"))
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func aLostShardTakesNoNodeOutOfServiceButALostVoteDoes() async throws {
+        @Test(.timeLimit(.minutes(5))) func inServiceProbeFailsForWipedNodeButNotForLostShard() async throws {
             let shards = "  shard1: { keys: 'a*', witnesses: [dc2] }\n  shard2: { keys: 'b*', nodes: [dc2, dc3] }"
             try await withCluster(try Cluster(shards: shards)) { cluster in
                 func expect(_ path: String, at node: Cluster.Node, _ code: Int, _ text: String) {

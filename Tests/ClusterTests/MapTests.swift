@@ -8,7 +8,7 @@ extension ClusterTests {
     private static let halves = "keys: \"a..am\", leader: dc3 }\n  cluster: { keys: \"am..b\", from: shard1"
     private static let whole = "keys: \"a*\", leader: dc1"
 
-    @Test(.timeLimit(.minutes(3))) func nodesFollowTheMapWithoutTheirFiles() async throws {
+    @Test(.timeLimit(.minutes(3))) func nodesFollowMapWhenClusterFileIsNotWritable() async throws {
         try await withCluster { cluster in
             let former = try cluster.startWithMap()
             let late = cluster.nodes[2]
@@ -35,7 +35,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func theMapChangesOnlyFromTheEpochThatWasRead() async throws {
+    @Test(.timeLimit(.minutes(3))) func mapChangeFromStaleEpochIsRefused() async throws {
         try await withCluster { cluster in
             let former = try cluster.startWithMap()
             let map = (try RESPClient.ask(cluster.nodes[0].client, ["DECREE", "MAP"]).text ?? "").replacing(
@@ -59,7 +59,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func clientsKeepTheirStateThroughNewShardsNodesAndAddresses() async throws {
+    @Test(.timeLimit(.minutes(3))) func clientStateSurvivesNewShardsNodesAndAddresses() async throws {
         try await withCluster { cluster in
             var next = try cluster.startWithMap().replacing(Self.whole, with: Self.halves)
             let node = cluster.nodes[1]
@@ -97,7 +97,7 @@ extension ClusterTests {
     }
 
     /// The same change makes the node create a new replica, which takes some time.
-    @Test(.timeLimit(.minutes(3))) func aNodeThatTheStatusNamesFindsItselfInTheFile() async throws {
+    @Test(.timeLimit(.minutes(3))) func newNodeIsInClusterFileOnceStatusListsIt() async throws {
         try await withCluster { cluster in
             let (node, ports) = (cluster.nodes[0], FreePorts.pick(2))
             let next = try cluster.startWithMap().replacing(Self.whole, with: Self.halves).replacing(
@@ -111,7 +111,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func theMapIsReplacedAndLeavesRemovedNodes() async throws {
+    @Test(.timeLimit(.minutes(3))) func mapSurvivesReplacedRemovedAndLostReplicas() async throws {
         try await withCluster(try Cluster(nodeCount: 4, shards: "  all: { keys: \"*\", nodes: [dc3, dc4] }")) { cluster in
             let former = try cluster.startWithMap()
             let (first, endpoint) = (cluster.nodes[0], ["--endpoint", "\(cluster.nodes[3].client)"])
@@ -140,7 +140,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func balanceNamesTheMiddleOfAShard() async throws {
+    @Test(.timeLimit(.minutes(3))) func balanceProposesSplitAtMiddleOfShardsBytes() async throws {
         try await withCluster(try Cluster(settings: "family-delimiter: \":\"")) { cluster in
             let former = try cluster.startWithMap()
             let client = try RESPClient(cluster.nodes[0].client, seconds: 30)

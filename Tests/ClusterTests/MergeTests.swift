@@ -62,7 +62,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func aChangeWaitsForTheLeaderOfAnEarlierMove(isRemoval: Bool) async throws {
+    @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func applyWaitsForLeaderOfShardInEarlierSplitOrMerge(isRemoval: Bool) async throws {
         try await withCluster(try Cluster(shards: "  low: { keys: ..m }\n  high: { keys: m.. }")) { cluster in
             try cluster.startServing(seconds: 30)
             let merged = "  low: { keys: ..m, into: high }\n  high: { keys: '*' }"
@@ -81,7 +81,7 @@ extension ClusterTests {
     }
 
     /// The new shard's only node is down, so the split can't finish.
-    @Test(.timeLimit(.minutes(3))) func aSplitIsCalledOff() async throws {
+    @Test(.timeLimit(.minutes(3))) func stalledSplitCanBeCancelled() async throws {
         let stuck = "  low: { keys: ..m }\n  high: { keys: m.., from: low, nodes: [dc3] }"
         try await withCluster(try Cluster(shards: stuck)) { cluster in
             try cluster.startAll()

@@ -25,7 +25,7 @@ extension ClusterTests {
             static func of(_ node: Cluster.Node) -> Picture? { HTTPClient.json("/cluster.json", from: node.http, as: Picture.self) }
         }
 
-        @Test(.timeLimit(.minutes(3))) func everyNodeShowsTheLeadersAndWhoIsDown() async throws {
+        @Test(.timeLimit(.minutes(3))) func everyNodeReportsLeadersAndDownNodes() async throws {
             try await withCluster { cluster in
                 try cluster.startServing()
                 for node in cluster.nodes {
@@ -89,7 +89,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func alertsAndDashboardUseMetricsThatNodesHave() async throws {
+        @Test(.timeLimit(.minutes(3))) func alertsAndDashboardUseOnlyExportedMetrics() async throws {
             let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../monitoring").path
             try await withCluster(try Cluster(settings: "tls: { certificates: ., plain: accept }")) { cluster in
                 try cluster.succeed("certificates", "--config", cluster.configuration, "--out", cluster.directory)
@@ -130,7 +130,7 @@ extension ClusterTests {
             return Set(lines.map { line in String(line.prefix { $0 != "{" && $0 != " " }) })
         }
 
-        @Test(.timeLimit(.minutes(2))) func aLogForProgramsHasOneObjectOnEachLine() async throws {
+        @Test(.timeLimit(.minutes(2))) func jsonLogHasOneObjectPerLine() async throws {
             struct Line: Decodable {
                 var time: String
                 var level: String
@@ -157,7 +157,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(2))) func aTakenHTTPPortKeepsNoNodeFromServing() async throws {
+        @Test(.timeLimit(.minutes(2))) func nodeServesWhenHTTPPortIsInUse() async throws {
             try await withCluster { cluster in
                 let node = cluster.nodes[0]
                 let taker = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)

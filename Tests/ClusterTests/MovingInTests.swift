@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(2))) func aNodeWithoutAMajoritySendsItsSentinelClientsAway() async throws {
+    @Test(.timeLimit(.minutes(2))) func nodeWithoutMajorityRedirectsSentinelClients() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             let (own, others) = (cluster.nodes[0], cluster.nodes.dropFirst())
@@ -32,7 +32,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aChangeOfUsersReachesAllNodesAndOutlastsTheirEnd() async throws {
+    @Test(.timeLimit(.minutes(2))) func userChangeReachesAllNodesAndSurvivesRestart() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             let nodes = cluster.nodes

@@ -6,7 +6,7 @@ extension ClusterTests {
     @Test(
         "goes on over TCP where UDP does not get through, and says so", .timeLimit(.minutes(5)),
         .enabled(if: Namespaces.areAvailable, "needs root, ip and nft"))
-    func withoutUDP() async throws {
+    func nodesFallBackToTCPWhenUDPIsBlocked() async throws {
         let namespaces = try Namespaces()
         defer { namespaces.remove() }
         try await withCluster(try Cluster(nodes: namespaces.nodes, settings: Cluster.openAccess)) { cluster in

@@ -32,7 +32,7 @@ extension Cluster {
 }
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(2))) func oneLineThatIsRefusedMakesNothing() async throws {
+    @Test(.timeLimit(.minutes(2))) func serveWithInvalidVariablesCreatesNoFiles() async throws {
         let users = "users: |\n  user a on password-env=APP_SECRET\n"
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: users)) { cluster in
             let data = cluster.directory + "/data"
@@ -60,7 +60,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func oneLineFollowsEachStartAndStoresNoPassword() async throws {
+    @Test(.timeLimit(.minutes(3))) func serveAppliesVariablesAtEachStartAndStoresNoPassword() async throws {
         try await withCluster(try Cluster(nodeCount: 1)) { cluster in
             let node = cluster.nodes[0]
             let data = ["DECREE_DATA=\(cluster.directory)/data"]
@@ -115,7 +115,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aJoinWithoutAPasswordMakesNothing() async throws {
+    @Test(.timeLimit(.minutes(2))) func joinWithMissingPasswordVariableCreatesNoFiles() async throws {
         let users = "users: |\n  user default on nopass +@all\n  user a on password-env=APP_SECRET\n"
         try await withCluster(try Cluster(nodeCount: 2, shards: oneShard, settings: users)) { cluster in
             let (first, data) = (cluster.nodes[0], cluster.directory + "/joined")
@@ -128,7 +128,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(2)), .enabled(if: hasContainers, "needs root, unshare, nsenter and ip"))
-    func oneLineAsProcessOneGuardsItsPortsAndEndsOnSIGTERM() async throws {
+    func serveAsProcessOneProtectsItsPortsAndExitsOnSIGTERM() async throws {
         try await withCluster(try Cluster(nodeCount: 1)) { cluster in
             let node = cluster.nodes[0]
             let data = cluster.directory + "/data"
@@ -167,7 +167,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aMountedSecretGivesCertificatesAndPasswordsAndIsSwapped() async throws {
+    @Test(.timeLimit(.minutes(2))) func nodeReloadsCertificatesAndPasswordFromMountedSecret() async throws {
         let settings = "tls: secret\nusers: |\n  user default on password-file=secret/password ~* +@all\n"
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: settings)) { cluster in
             let node = cluster.nodes[0]

@@ -5,7 +5,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(3))) func aRelayLeadsOnlyToNodesAndLendsNoRights() async throws {
+    @Test(.timeLimit(.minutes(3))) func relayReachesOnlyClusterNodesAndGrantsNoPermissions() async throws {
         let users = "users: |\n  user default on nopass ~* &* +@all\n  user guest on >secret +decree|relay\n"
         try await withCluster(try Cluster(settings: users)) { cluster in
             try cluster.startAll()
@@ -39,7 +39,7 @@ extension ClusterTests {
     @Test(
         .timeLimit(.minutes(4)), .enabled(if: Namespaces.areAvailable && Program.path(of: "setpriv") != nil, "needs root, ip, nft, setpriv")
     )
-    func onePortAndAReadOnlyFileAreEnough() async throws {
+    func toolsWorkThroughOnePortWithReadOnlyClusterFile() async throws {
         let spaces = try Namespaces()
         defer { spaces.remove() }
         let settings = "tls: { certificates: certificates, clients: certified }\nusers: |\n  user default on >secret ~* &* +@all\n"

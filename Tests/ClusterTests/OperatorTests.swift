@@ -37,7 +37,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func commandsShowTheirCertificate() async throws {
+    @Test(.timeLimit(.minutes(2))) func toolsPresentTheirClientCertificate() async throws {
         let settings = "tls: { certificates: certificates, clients: certified }\ncluster-mode: emulated"
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.oneShard, settings: settings)) { cluster in
             let (folder, foreign) = (cluster.directory + "/certificates", cluster.directory + "/foreign")
@@ -82,7 +82,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func controlCharactersStayText() async throws {
+    @Test(.timeLimit(.minutes(2))) func controlCharactersAreEscapedInLogsAndToolOutput() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.oneShard)) { cluster in
             let node = cluster.nodes[0]
             let file = try String(contentsOfFile: cluster.configuration, encoding: .utf8)

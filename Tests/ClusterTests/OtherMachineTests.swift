@@ -34,7 +34,7 @@ private let withoutHardLinks = """
 extension ClusterTests {
     @Suite("assumes little of its machine", .serialized, .timeLimit(.minutes(3)))
     struct OtherMachineTests {
-        @Test(.enabled(if: Program.path(of: "cc") != nil, "no C compiler")) func aRefusedReadAsksForItsPage() async throws {
+        @Test(.enabled(if: Program.path(of: "cc") != nil, "no C compiler")) func uncachedReadRequestsItsPageFromTheKernel() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: oneShard)) { cluster in
                 let node = cluster.nodes[0]
                 try cluster.startServing()
@@ -62,7 +62,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aStartWithoutItsPortMigratesNothing() async throws {
+        @Test func startWithPortInUseMigratesNoFiles() async throws {
             try await withCluster { cluster in
                 try ReleasedFiles.first.unpack("stopped", for: cluster)
                 try cluster.script("sha256sum dc1/*/*.sqlite > sums", says: "")
@@ -77,7 +77,7 @@ extension ClusterTests {
         }
 
         /// Permissions do not apply to root, so a symbolic link to itself produces the read error.
-        @Test func whatCannotBeReadIsNotMissing() async throws {
+        @Test func unreadableFileIsNotTreatedAsMissing() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: oneShard)) { cluster in
                 try cluster.startServing()
                 cluster.insist("SET", "a", "kept")
@@ -97,7 +97,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aRestoreDoesNotPassOverAGenerationThatCannotBeRead() async throws {
+        @Test func restoreFailsOnUnreadableBackupGeneration() async throws {
             try await withCluster { cluster in
                 try ReleasedFiles.fifth.unpack("followed", for: cluster)
                 try cluster.script("ln -s 20990101T000000.000Z followed/", says: "")

@@ -4,7 +4,7 @@ import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "openssl") != nil, "no openssl"))
-    func certificatesOfAnIntermediateAuthorityWorkAlsoBesideANewAuthority() async throws {
+    func intermediateCACertificatesWorkAloneAndWithSecondCA() async throws {
         try await withCluster(try Cluster(settings: "tls: { certificates: own, clients: certified }")) { cluster in
             let (own, next) = (cluster.directory + "/own", cluster.directory + "/next")
             try FileManager.default.createDirectory(atPath: own, withIntermediateDirectories: false)

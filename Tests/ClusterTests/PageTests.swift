@@ -24,7 +24,7 @@ extension ClusterTests {
         }
 
         @Test(.enabled(if: Program.path(of: "redis-check-rdb") != nil, "no Redis"), arguments: walks)
-        func aPagePrintsWhatItShows(page: String) throws {
+        func docsPageCommandsPrintTheOutputShown(page: String) throws {
             let (ending, output) = try run("\(root)/\(page)")
             #expect(ending == .exited(0), "\(output)")
         }
@@ -33,7 +33,7 @@ extension ClusterTests {
             ("decree --version\ndecree …", true), ("decree --verison\n…", false), ("decree --version\ndecree 0.2.0", false),
             ("decree --version", false),
         ])
-        func aBrokenCommandOrAnotherOutputFailsAPage(block: String, passes: Bool) throws {
+        func pageCheckFailsOnBrokenCommandOrWrongOutput(block: String, passes: Bool) throws {
             let path = NSTemporaryDirectory() + "/decree-page-\(UUID()).md"
             try "```console\n$ \(block)\n```\n".write(toFile: path, atomically: false, encoding: .utf8)
             defer { unlink(path) }

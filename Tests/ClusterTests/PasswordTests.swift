@@ -36,7 +36,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aJoiningNodeGetsTheCurrentUsersAsHashesThatOnlyItCanRead() async throws {
+    @Test(.timeLimit(.minutes(3))) func joiningNodeStoresCurrentUsersAsHashesInPrivateFiles() async throws {
         let users = "users: |\n  user default on >former ~* +@all\n"
         try await withCluster(try Cluster(nodeCount: 2, shards: oneShard, settings: users)) { cluster in
             let (first, second) = (cluster.nodes[0], cluster.nodes[1])
@@ -64,7 +64,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aNodeThatCannotReadItsUsersLetsNobodyIn() async throws {
+    @Test(.timeLimit(.minutes(2))) func nodeThatCannotReadItsUsersRefusesAnonymousClients() async throws {
         try await withCluster(try Cluster(nodeCount: 3, shards: "  own: { keys: \"*\", nodes: [dc1] }")) { cluster in
             for node in cluster.nodes { try cluster.start(node) }
             cluster.insist("SET", "key", "secret")
@@ -78,7 +78,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aPasswordInTheWrongPlaceIsNotShown() async throws {
+    @Test(.timeLimit(.minutes(2))) func misplacedPasswordIsNotPrintedInErrors() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard)) { cluster in
             let address = cluster.nodes[0].client
             let fields =
@@ -92,7 +92,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func nodesWithAClusterFileKeepUsersThatItDrops() async throws {
+    @Test(.timeLimit(.minutes(3))) func nodesStayProtectedWhenClusterFileLosesItsUsers() async throws {
         let users = "users: |\n  user default on >sesame ~* +@all\n"
         try await withCluster(try Cluster(nodeCount: 2, shards: oneShard, settings: users)) { cluster in
             let (first, second) = (cluster.nodes[0], cluster.nodes[1])
@@ -124,7 +124,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aSingleNodeDoesNotForgetADeletedUser() async throws {
+    @Test(.timeLimit(.minutes(3))) func singleNodeRefusesToStartAfterLosingACLChanges() async throws {
         let users = "users: |\n  user default on >sesame ~* +@all\n  user former on >old ~* +@all\n"
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: users)) { cluster in
             let node = cluster.nodes[0]
@@ -137,7 +137,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func anOutdatedFileOpensNoNodeAndRollingChangesWork() async throws {
+    @Test(.timeLimit(.minutes(3))) func outdatedFileLeavesNodeProtectedAndRollingUserChangesWork() async throws {
         try await withCluster(try Cluster(shards: oneShard)) { cluster in
             let last = cluster.nodes[2]
             let closed = "users: |\n  user default on >sesame ~* &* +@all\n"
@@ -201,7 +201,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func anOpenNodeTakesNoAddressBeyondLoopback() async throws {
+    @Test(.timeLimit(.minutes(2))) func nodeWithoutUsersRefusesNonLoopbackAddress() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard)) { cluster in
             let node = cluster.nodes[0]
             try cluster.startAll()
@@ -213,7 +213,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "redis-cli") != nil, "needs redis-cli"))
-    func certificatesThatAwaitARestartOpenNoNode() async throws {
+    func nodeRefusesClientsWhileCertificatesAwaitRestart() async throws {
         let certified = "tls: { certificates: ., clients: certified }"
         try await withCluster(try Cluster(shards: oneShard, settings: certified)) { cluster in
             let (last, file) = (cluster.nodes[2], cluster.directory + "/last.yaml")
@@ -246,7 +246,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func applyBringsCertificatesToNodesWhoseFilesChangeOneByOne() async throws {
+    @Test(.timeLimit(.minutes(4))) func applyRequiresClientCertificatesAfterRollingFileEdits() async throws {
         try await withCluster(try Cluster(shards: oneShard, settings: "tls: .")) { cluster in
             func file(of node: Cluster.Node) -> String { "\(cluster.directory)/\(node.name).yaml" }
             let certificates = ["certificates", "--config", cluster.configuration, "--out", cluster.directory]
@@ -273,7 +273,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "cc") != nil, "no C compiler"))
-    func editDuringTheStartIsNoticed() async throws {
+    func clusterFileEditDuringStartIsNoticed() async throws {
         let users = "users: |\n  user default on >sesame ~* &* +@all\n"
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: users + "  user app on >own\n")) { cluster in
             let (node, edited) = (cluster.nodes[0], cluster.directory + "/edited.yaml")
@@ -295,7 +295,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aUserLeavesWithTheFilesWhileANodeIsDown() async throws {
+    @Test(.timeLimit(.minutes(3))) func userRemovedFromClusterFileIsDeletedWhileNodeIsDown() async throws {
         let users = "users: |\n  user default on >sesame ~* &* +@all\n"
         try await withCluster(try Cluster(shards: oneShard, settings: users)) { cluster in
             let first = cluster.nodes[0]
@@ -312,7 +312,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aStartDropsTLSOnlyOnPurpose() async throws {
+    @Test(.timeLimit(.minutes(3))) func startRefusesToDropTLSWithoutAcceptingPlainFirst() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: "tls: { certificates: ., clients: certified }")) {
             cluster in
             let node = cluster.nodes[0]

@@ -5,7 +5,7 @@ import Testing
 
 extension ClusterTests {
     /// The nodes are 60 ms apart, and the connection always has commands in flight.
-    @Test(.timeLimit(.minutes(6))) func aPipelineKeepsItsOrderWhileItsNodeGetsAndLosesAReplica() async throws {
+    @Test(.timeLimit(.minutes(6))) func pipelineKeepsOrderWhileItsNodeGainsAndLosesReplica() async throws {
         try await withCluster(try Cluster(nodeCount: 4)) { cluster in
             var layout = Layout(nodeCount: 4)
             layout.shards[0].nodes = [0, 1, 2]

@@ -8,7 +8,7 @@ extension ClusterTests {
     private static let apart = "  low: { keys: \"..m\" }\n  high: { keys: \"m..\" }"
     private static let split = "  low: { keys: \"..m\" }\n  high: { keys: \"m..\", from: low }"
 
-    @Test(.timeLimit(.minutes(2))) func aFileThatWouldHideAKeyIsRefusedAndTheFormerOneStillWorks() async throws {
+    @Test(.timeLimit(.minutes(2))) func clusterFileThatWouldHideKeysIsRefused() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.whole)) { cluster in
             let node = cluster.nodes[0]
             try cluster.serve(Self.whole, writing: "x")
@@ -25,7 +25,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aNodesOwnFileRemovesNoShard() async throws {
+    @Test(.timeLimit(.minutes(2))) func editingClusterFileAloneCannotRemoveShard() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.apart)) { cluster in
             try cluster.serve(Self.apart, writing: "a")
             _ = cluster.terminate(cluster.nodes[0])
@@ -49,7 +49,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2)), arguments: [false, true]) func aRestoreRefusesAFileWithAnotherFrom(wasSplit: Bool) async throws {
+    @Test(.timeLimit(.minutes(2)), arguments: [false, true]) func restoreRefusesClusterFileWithDifferentSplitSource(wasSplit: Bool) async throws {
         let (own, other) = wasSplit ? (Self.split, Self.apart) : (Self.apart, Self.split)
         try await withCluster(try Cluster(nodeCount: 1, shards: own)) { cluster in
             let (node, backup) = (cluster.nodes[0], cluster.directory + "/backup")

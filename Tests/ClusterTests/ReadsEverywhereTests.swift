@@ -41,7 +41,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(5))) func holdersOfReadLeasesAnswerAloneAndMayDie() async throws {
+    @Test(.timeLimit(.minutes(5))) func readLeaseHoldersAnswerLocallyAndClusterSurvivesTheirCrash() async throws {
         try await withCluster(try Cluster(settings: "reads: everywhere\n")) { cluster in
             try cluster.startServing()
             cluster.expectHolders(2, 2)
@@ -57,7 +57,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(5))) func theDemoHasADistanceAndTakesReadLeases() throws {
+    @Test(.timeLimit(.minutes(5))) func demoSimulatesLatencyAndSupportsReadLeases() throws {
         let directory = NSTemporaryDirectory() + "decree-demo-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: directory) }

@@ -20,7 +20,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aBackupWithoutInodesSaysSoAndEndsNoNode() async throws {
+        @Test(.timeLimit(.minutes(3))) func backupReportsLackOfInodesAndNodeKeepsServing() async throws {
             try await withSmallDisk { cluster, node in
                 try runShell("cd dc1; touch $(seq -f other.%g 200) || true", in: cluster.directory)
                 let backup = ["backup", "--endpoint", "\(node.client)", "--out", cluster.directory + "/backup"]
@@ -32,7 +32,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aNodeWithAnEmptyLockStartsOnAFullDisk() async throws {
+        @Test(.timeLimit(.minutes(3))) func nodeWithEmptyLockFileStartsOnFullDisk() async throws {
             try await withSmallDisk { cluster, node in
                 _ = cluster.terminate(node)
                 try runShell(": >dc1/LOCK; head -c 48M /dev/zero >dc1/other || true", in: cluster.directory)
@@ -64,7 +64,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aNodeNeedNotListTheFolderAboveItsOwn() async throws {
+        @Test(.timeLimit(.minutes(3))) func nodeStartsWhenParentDirectoryIsUnreadable() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: Self.shard)) { cluster in
                 try runShell("mkdir dc1; chown 1 .; chmod 711 .", in: cluster.directory)
                 let withoutPrivileges = ["setpriv", "--bounding-set", "-dac_override,-dac_read_search"]

@@ -8,7 +8,7 @@ extension ClusterTests {
     @Suite("takes over from earlier releases", .serialized)
     struct ReleasedTests {
         @Test(.timeLimit(.minutes(5)), arguments: ReleasedFiles.all, ["stopped", "killed"])
-        func theirDirectoriesOpenWhole(released: ReleasedFiles, archive: String) async throws {
+        func directoriesOfEarlierReleasesOpenWithAllData(released: ReleasedFiles, archive: String) async throws {
             try await withCluster { cluster in
                 try released.unpack(archive, for: cluster)
                 for node in cluster.nodes {
@@ -24,7 +24,7 @@ extension ClusterTests {
         @Test(
             .timeLimit(.minutes(5)),
             arguments: ReleasedFiles.all.map { ($0, "backup") } + ReleasedFiles.all.dropFirst(2).map { ($0, "followed") })
-        func theirBackupsAreRestored(released: ReleasedFiles, backup: String) async throws {
+        func backupsOfEarlierReleasesAreRestored(released: ReleasedFiles, backup: String) async throws {
             try await withCluster { cluster in
                 try released.unpack(backup, for: cluster)
                 for node in cluster.nodes {

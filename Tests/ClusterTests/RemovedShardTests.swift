@@ -49,7 +49,7 @@ extension ClusterTests {
         try cluster.startAll()
     }
 
-    @Test(.timeLimit(.minutes(4))) func aRestoreFreesTheNamesOfRemovedShards() async throws {
+    @Test(.timeLimit(.minutes(4))) func namesOfRemovedShardsAreReusableAfterRestore() async throws {
         @Sendable func shards(_ boundary: String, movedFrom former: String? = nil) -> String {
             "  low: { keys: ..\(boundary) }\n  high: { keys: \(boundary).. }\n"
                 + (former.map { "  between: { keys: \(boundary)..\($0), from: low, into: high% }" } ?? "")
@@ -65,7 +65,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aRestoreMayNameARemovedShardThatTheBackupNeverHad() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreAcceptsRemovedShardThatBackupNeverHad() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  high: { keys: '*' }")) { cluster in
             try cluster.startAll()
             set(cluster, to: "kept")
@@ -75,7 +75,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aSurvivorMayHaveMissedMergesAndRemovals() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreAcceptsDirectoryThatMissedMergesAndRemovals() async throws {
         let first = "  low: { keys: ..f, nodes: [dc1] }\n  middle: { keys: f..m, nodes: [dc1] }\n  high: { keys: m.., nodes: [dc2] }"
         try await withCluster(try Cluster(shards: first)) { cluster in
             try cluster.startAll()
@@ -102,7 +102,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aSurvivorThatMissedAMergeCostsItsTargetNoWrites() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreWithPreMergeSourceKeepsWritesOfMergeTarget() async throws {
         try await withCluster(try Cluster(shards: "  low: { keys: ..m, nodes: [dc1] }\n  high: { keys: m.., nodes: [dc2] }")) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "0", "x", "0")
@@ -122,7 +122,7 @@ extension ClusterTests {
     }
 
     /// The replica's volume is not mounted. The restore must not silently use the older copy in the other directory instead.
-    @Test(.timeLimit(.minutes(4))) func aSurvivorsReplicaThatCannotBeReadIsNamed() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreFailsAndNamesUnreadableReplica() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: ..m }\n  high: { keys: m.. }")) { cluster in
             try cluster.startAll()
             set(cluster, to: "old")
@@ -149,7 +149,7 @@ extension ClusterTests {
 
     private static let twoApart = "  low: { keys: ..m, nodes: [dc1] }\n  high: { keys: m.., nodes: [dc2] }"
 
-    @Test(.timeLimit(.minutes(4))) func anOldCopyOfAMergedShardCountsOnlyBeforeTheMerge() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreUsesOldCopyOfMergedShardOnlyForTimesBeforeMerge() async throws {
         try await withCluster(try Cluster(shards: Self.twoApart)) { cluster in
             func now() -> String { Date().formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true)) }
             try cluster.startAll()
@@ -187,7 +187,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func anOldCopyGivesOnlyWhatNoLaterShardHas() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreTakesFromOldCopyOnlyKeysThatNoNewerShardHas() async throws {
         let high = "  top: { keys: t.., nodes: [dc2] }\n"
         let first = high + "  low: { keys: ..m, nodes: [dc1] }\n  middle: { keys: m..t, nodes: [dc1] }"
         try await withCluster(try Cluster(shards: first)) { cluster in
@@ -215,7 +215,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func aRestoreMayGiveARemovedShardOtherKeys() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreAcceptsDifferentKeyRangeForRemovedShard() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: ..m }\n  high: { keys: m.. }")) { cluster in
             try cluster.startAll()
             set(cluster, to: "kept")

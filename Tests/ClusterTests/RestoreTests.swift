@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(2))) func halfARestoreStartsNoNodeAndIsBegunAnew() async throws {
+    @Test(.timeLimit(.minutes(2))) func incompleteRestoreBlocksStartAndCanBeRerun() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             cluster.expect(try RESPClient.ask(cluster.nodes[0].client, ["SET", "a:kept", "value"]) == .ok, "the write failed")

@@ -14,7 +14,7 @@ private func questions() throws -> [(question: String, query: String)] {
 }
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(3))) func writesLeavesOutWhatWasRefusedAcrossShards() async throws {
+    @Test(.timeLimit(.minutes(3))) func writesViewOmitsRefusedCommandsOfCrossShardTransaction() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: twoShards)) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "x", "b", "x")
@@ -29,7 +29,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func emptyFilesOfTheShellHarmNoNodeAndNoTool() async throws {
+    @Test(.timeLimit(.minutes(3))) func emptyFilesLeftBySQLiteShellAreHarmless() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: twoShards)) { cluster in
             try cluster.startAll()
             cluster.insist("SET", "a", "kept")
@@ -44,7 +44,7 @@ extension ClusterTests {
 
     /// With more than ten shards, the views read from copies.
     @Test(.timeLimit(.minutes(3)), arguments: [0, 10])
-    func theQuestionsOfTheManualAreAnsweredOnALiveNode(furtherShards: Int) async throws {
+    func exampleQueriesInManualWorkOnLiveNode(furtherShards: Int) async throws {
         let shards =
             ["  low: { keys: \"..p\" }", "  high: { keys: \"p..z\" }"] + (0..<furtherShards).map { "  z\($0): { keys: \"z\($0)*\" }" }
         try await withCluster(try Cluster(nodeCount: 1, shards: shards.joined(separator: "\n"))) { cluster in

@@ -2,7 +2,7 @@ import DecreeRESP
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(2))) func aScriptThatReadsPendingEntriesCountsDeliveries() async throws {
+    @Test(.timeLimit(.minutes(2))) func scriptRereadingPendingEntriesIncrementsDeliveryCount() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  shard1: { keys: \"*\" }")) { cluster in
             try cluster.startServing()
             let node = cluster.nodes[0].client

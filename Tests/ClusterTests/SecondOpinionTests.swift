@@ -18,7 +18,7 @@ extension ClusterTests {
         }
     }
 
-    @Test func aComparisonLeavesOpenOnlyWhatTraitsName() {
+    @Test func replyComparisonAllowsOnlyDifferencesNamedByTraits() {
         func list(_ words: String...) -> Reply { .array(words.map { .bulk(Array($0.utf8)) }) }
         #expect(!ReplyComparison([]).agree(list("a", "b"), list("b", "a")))
         #expect(ReplyComparison([.unordered]).agree(list("a", "b"), list("b", "a")))

@@ -3,7 +3,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(2)), arguments: ["path", "abstract name"]) func aServiceManagerIsToldWhatANodeDoes(kind: String) async throws
+    @Test(.timeLimit(.minutes(2)), arguments: ["path", "abstract name"]) func nodeNotifiesServiceManagerOfItsState(kind: String) async throws
     {
         try await withCluster { cluster in
             let name = kind == "path" ? cluster.directory + "/notify" : "@decree-\(UUID().uuidString)"
@@ -27,7 +27,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aNodeServesWithoutAServiceManagerThatListens() async throws {
+    @Test(.timeLimit(.minutes(2))) func nodeServesWhenNotifySocketIsMissing() async throws {
         try await withCluster { cluster in
             let node = cluster.nodes[0]
             let command = ["env", "NOTIFY_SOCKET=\(cluster.directory)/nobody"] + cluster.command(node)

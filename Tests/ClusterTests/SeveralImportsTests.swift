@@ -93,7 +93,7 @@ private struct TwoSources: Sendable {
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func anImportIsNotCutOverAtAFormerPrimary() async throws {
+    func importIsNotCutOverWhileFollowingFormerPrimary() async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: false)
             defer { sources.stop() }
@@ -117,7 +117,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func aScanIsNotCutOverAtAReplicaWithoutItsPrimary() async throws {
+    func importByScanIsNotCutOverAtReplicaThatLostItsPrimary() async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: false)
             defer { sources.stop() }
@@ -128,7 +128,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func anInterruptedCutOverEndsAllPrimaries() async throws {
+    func interruptedCutOverResumesForAllPrimaries() async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: true)
             defer { sources.stop() }
@@ -146,7 +146,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func oneCommandImportsARedisClusterThoughAPrimaryForbidsReplicas() async throws {
+    func redisClusterIsImportedEvenIfPrimaryForbidsReplication() async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: true)
             defer { sources.stop() }
@@ -174,7 +174,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func anImportGoesOnAtAPromotedReplicaAndAtNoOtherServer() async throws {
+    func importResumesAtPromotedReplicaButNotAtUnrelatedServer() async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: false)
             defer { sources.stop() }
@@ -198,7 +198,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"), arguments: [false, true])
-    func anImportSetsOnlyItsOwnTTLs(areCluster: Bool) async throws {
+    func cutOverRestoresOnlyTheTTLsOfItsOwnImport(areCluster: Bool) async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: areCluster)
             defer { sources.stop() }
@@ -216,7 +216,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func anImportOfARedisClusterStopsRatherThanLackKeys() async throws {
+    func redisClusterImportStopsIfSlotsMoved() async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: true)
             defer { sources.stop() }
@@ -260,7 +260,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func anImportFromAReplicaKnowsOfAHalfMovedSlot() async throws {
+    func importFromReplicaRefusesCutOverDuringResharding() async throws {
         try await withCluster { cluster in
             var sources = try TwoSources(cluster, areCluster: true)
             defer { sources.stop() }
@@ -272,7 +272,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func anImportIsNoReplicaForWaitOrFailover() async throws {
+    func importDoesNotCountAsReplicaForWaitOrFailover() async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: false)
             defer { sources.stop() }
@@ -306,7 +306,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func anImportComparesHeldTimesOfFieldsWithLaterOnes() async throws {
+    @Test(.timeLimit(.minutes(3))) func importAppliesGTAndLTToTrueFieldExpiryTimes() async throws {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.waitUntilServing(seconds: 60)

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(3))) func aLongReaderIsNamedWhileItStopsNothing() async throws {
+    @Test(.timeLimit(.minutes(3))) func longRunningReaderIsReportedButBlocksNothing() async throws {
         let sqlite = try #require(Program.path(of: "sqlite3"))
         try await withCluster(try Cluster(nodeCount: 1, shards: CheckedCluster.shard)) { cluster in
             let node = cluster.nodes[0]
@@ -23,7 +23,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aNodeWithATornLedgerStartsBesideAPager() async throws {
+    @Test(.timeLimit(.minutes(3))) func nodeWithTornLedgerStartsWhileShellHoldsReadTransaction() async throws {
         let sqlite = try #require(Program.path(of: "sqlite3"))
         try await withCluster(try Cluster(nodeCount: 1, shards: CheckedCluster.shard)) { cluster in
             let node = cluster.nodes[0]
@@ -44,7 +44,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), arguments: ["SELECT 1;", "SELECT count(*) FROM acceptor;", "BEGIN; SELECT count(*) FROM acceptor;"])
-    func aShellThatOutlastsALedgersRepairLosesNothing(statements: String) async throws {
+    func shellOpenDuringLedgerRepairLosesNoWrites(statements: String) async throws {
         let sqlite = try #require(Program.path(of: "sqlite3"))
         try await withCluster(try Cluster(nodeCount: 1, shards: CheckedCluster.shard)) { cluster in
             let node = cluster.nodes[0]
@@ -69,7 +69,7 @@ extension ClusterTests {
     /// crash.
     @Test(
         "loses nothing to sqlite3 shells that come and go, followed by kill -9 of all", .timeLimit(.minutes(5)))
-    func shellReaders() async throws {
+    func sqliteShellsFollowedByKillLoseNoWrites() async throws {
         let sqlite = try #require(Program.path(of: "sqlite3"))
         try await withCluster { cluster in
             try cluster.startServing()
@@ -93,7 +93,7 @@ extension ClusterTests {
     /// An open transaction of another program blocks one replica. The node's log names the program, and the rest of the group continues.
     @Test(
         "names the sqlite3 shell that is in the way of a replica, and goes on when it has left", .timeLimit(.minutes(3)))
-    func shellsAreNamed() async throws {
+    func sqliteShellThatBlocksReplicaIsNamedInLog() async throws {
         let sqlite = try #require(Program.path(of: "sqlite3"))
         // A reader blocks the replica only while less than twice the reserve is free. The reserve's file is not created in that case.
         var disk = statvfs()

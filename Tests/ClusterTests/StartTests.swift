@@ -5,7 +5,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(2))) func aFirstStartWaitsForEveryMemberAndSaysSo() async throws {
+    @Test(.timeLimit(.minutes(2))) func firstStartWaitsForAllMembersAndReportsMissingOnes() async throws {
         try await withCluster { cluster in
             let (present, absent) = (cluster.nodes.dropLast(), cluster.nodes[2])
             for node in present { try cluster.start(node) }
@@ -23,7 +23,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func anOutdatedIndexThatAReaderHasKeptOverACrashHidesNoCommit() async throws {
+    @Test(.timeLimit(.minutes(2))) func staleWALIndexKeptByReaderAcrossCrashHidesNoCommit() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  all: { keys: '*' }")) { cluster in
             let node = cluster.nodes[0]
             let (ledger, copy) = (cluster.data(of: node) + "/all/ledger.sqlite", cluster.directory + "/index")
@@ -42,7 +42,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aReplicaThatLostItsDirectoryIsNoMemberAndTheOthersGoOn() async throws {
+    @Test(.timeLimit(.minutes(2))) func wipedReplicaIsNotAMemberAndOthersKeepServing() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             let (wiped, others) = (cluster.nodes[2], Array(cluster.nodes.dropLast()))
@@ -69,7 +69,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aTableThatIsGoneIsMadeAgainAndTheLogSaysSo() async throws {
+    @Test(.timeLimit(.minutes(2))) func missingTableIsRebuiltAndLogged() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             let node = cluster.nodes[2]
@@ -115,7 +115,7 @@ extension ClusterTests {
     }
 
     /// A node behind NAT: others reach it at an address that its machine does not have.
-    @Test(.timeLimit(.minutes(2))) func aNodeListensWhereItIsToldTo() async throws {
+    @Test(.timeLimit(.minutes(2))) func nodeBehindNATBindsItsListenAddress() async throws {
         try await withCluster { cluster in
             let node = cluster.nodes[0]
             // The address belongs to a range for documentation. The cluster has no other node, so nothing connects to it.
@@ -145,7 +145,7 @@ extension ClusterTests {
     }
 
     /// A thread's stack has the size of `ulimit -s`, so `ulimit -v` limits the threads. Unlike `ulimit -u`, that also applies to root.
-    @Test(.timeLimit(.minutes(2)), arguments: [0, 3, 8, 12]) func aStartWithoutEnoughThreadsEndsWithOneLine(threads: Int) async throws {
+    @Test(.timeLimit(.minutes(2)), arguments: [0, 3, 8, 12]) func startWithoutEnoughThreadsFailsWithOneLine(threads: Int) async throws {
         try await withCluster { cluster in
             let limits = "ulimit -s \(4 << 20); ulimit -v \((4 * threads + 3) << 20)"
             let command = ["sh", "-c", "\(limits); exec \"$0\" \"$@\""] + cluster.command(cluster.nodes[0])

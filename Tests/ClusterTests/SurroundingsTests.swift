@@ -6,7 +6,7 @@ import Testing
 
 /// Tests of what the operating system and its environment do to a node.
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(2)), arguments: ["/dev/full", "stuck"]) func aLogThatTakesNothingStopsNoNode(log: String) async throws {
+    @Test(.timeLimit(.minutes(2)), arguments: ["/dev/full", "stuck"]) func nodeServesWhenItsLogIsFullOrBlocked(log: String) async throws {
         try await withCluster { cluster in
             let stuck = try StuckPipe(in: cluster.directory)
             let node = cluster.nodes[0]
@@ -25,7 +25,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func noFileTakesThePlaceOfAStandardStreamThatIsClosed() async throws {
+    @Test(.timeLimit(.minutes(2))) func closedStandardStreamsAreReopenedAsDevNull() async throws {
         try await withCluster { cluster in
             let node = cluster.nodes[0]
             let command = ["sh", "-c", "exec \"$0\" \"$@\" <&- >&- 2>&-"] + cluster.command(node)
@@ -39,7 +39,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aLogRotationsSignalEndsNoNode() async throws {
+    @Test(.timeLimit(.minutes(2))) func nodeSurvivesSIGHUP() async throws {
         try await withCluster { cluster in
             let node = cluster.nodes[0]
             try cluster.start(node)
@@ -52,7 +52,7 @@ extension ClusterTests {
     }
 
     /// The lock file is closed only when the storage is freed, and most parts of a node hold a reference to that storage.
-    @Test(.timeLimit(.minutes(2))) func aChangeOfSettingsFreesTheFormerNodeAlsoWithABlockedClient() async throws {
+    @Test(.timeLimit(.minutes(2))) func settingsChangeFreesOldNodeDespiteBlockedClient() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             let node = cluster.nodes[0]
@@ -70,7 +70,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func clientsLeaveDescriptorsForFilesAndPeers() async throws {
+    @Test(.timeLimit(.minutes(2))) func clientLimitReservesDescriptorsForFilesAndPeers() async throws {
         try await withCluster { cluster in
             let (node, others) = (cluster.nodes[0], Array(cluster.nodes.dropFirst()))
             for other in others { try cluster.start(other) }
@@ -98,7 +98,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "prlimit") != nil, "needs prlimit"))
-    func whoCannotBeAcceptedIsAcceptedLater() async throws {
+    func connectionIsAcceptedOnceDescriptorsAreAvailable() async throws {
         try await withCluster { cluster in
             let node = cluster.nodes[0]
             try cluster.start(node)

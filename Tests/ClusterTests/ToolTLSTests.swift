@@ -17,7 +17,7 @@ extension Cluster {
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "openssl") != nil, "no openssl"), arguments: [true, false])
-    func errorsOfTLSAreInPlainWords(encrypts: Bool) async throws {
+    func tlsErrorsAreExplainedWithoutOpenSSLJargon(encrypts: Bool) async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }", settings: encrypts ? "tls: tls\n" : "")) {
             cluster in
             let node = cluster.nodes[0]
@@ -36,7 +36,7 @@ extension ClusterTests {
 
     @Test(
         .timeLimit(.minutes(3)), .enabled(if: Program.path(of: "openssl") != nil && RedisServer.program != nil, "needs openssl and Redis"))
-    func primariesThatAnnounceAddressesMayHaveTheCertificateOfTheNamedHost() async throws {
+    func importVerifiesAnnouncedPrimariesAgainstGivenHostName() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             try cluster.makeCertificateWithoutAddress()
             try cluster.startAll()

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(3))) func keysWithoutAShardGetOneWithTheLibraries() async throws {
+    @Test(.timeLimit(.minutes(3))) func shardAddedForUnownedKeysGetsFunctionLibraries() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             cluster.insist("FUNCTION", "LOAD", "#!lua name=own\nredis.register_function('one', function() return 1 end)")
@@ -20,7 +20,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aReplacedNodeGetsTheReplicasThatItsFileLacksAndIsDrained() async throws {
+    @Test(.timeLimit(.minutes(3))) func replacedNodeGetsReplicasMissingFromItsOutdatedFile() async throws {
         let shards = "  all: { keys: \"*\", nodes: [dc1, dc2, dc3] }"
         try await withCluster(try Cluster(nodeCount: 4, shards: shards)) { cluster in
             try cluster.startAll()
@@ -44,7 +44,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func balanceCarriesOutItsAdvice() async throws {
+    @Test(.timeLimit(.minutes(3))) func balanceApplySpreadsLeadersAndSplitsShards() async throws {
         let shards = "  # all at first\n" + ["a", "b", "c"].map { "  s\($0): { keys: \"\($0)*\", leader: dc1 }" }.joined(separator: "\n")
         try await withCluster(try Cluster(shards: shards)) { cluster in
             try cluster.startServing()
@@ -67,7 +67,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "curl") != nil, "no curl"))
-    func theHTTPPortAsksForAUserAndNodesShowTheirCertificates() async throws {
+    func httpPortRequiresLoginAndReportsCertificateExpiry() async throws {
         let users = "users: |\n  user watcher on >secret +decree|status\n  user app on >secret ~* +@read\n"
         try await withCluster(try Cluster(nodeCount: 2, settings: "tls: certificates\nmonitoring: users\n" + users)) { cluster in
             let folder = cluster.directory + "/certificates"
@@ -90,7 +90,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aForeignCertificateIsNamedAndNeverEndsInPlainText() async throws {
+    @Test(.timeLimit(.minutes(3))) func foreignCertificateIsReportedAndNeverFallsBackToPlainText() async throws {
         try await withCluster(try Cluster(nodeCount: 2, settings: "tls: { certificates: own, plain: accept }")) { cluster in
             let (own, other) = (cluster.directory + "/own", cluster.directory + "/other")
             for folder in [own, other] { try cluster.succeed("certificates", "--config", cluster.configuration, "--out", folder) }

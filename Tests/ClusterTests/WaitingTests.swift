@@ -5,7 +5,7 @@ import Testing
 extension ClusterTests {
     private static let twoShards = "  low: { keys: ..m }\n  high: { keys: m.. }"
 
-    @Test(.timeLimit(.minutes(3))) func anOperatorSeesWhoWaitsAndKillsAScriptOnce() async throws {
+    @Test(.timeLimit(.minutes(3))) func decreeWaitsListsRunningScriptAndOneKillStopsIt() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.twoShards, settings: "request-timeout: 60s\n")) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "z", "1")

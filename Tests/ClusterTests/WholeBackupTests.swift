@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(5))) func backupsUnderTransfersAcrossShardsHaveWholeTransactions() async throws {
+    @Test(.timeLimit(.minutes(5))) func backupsUnderCrossShardLoadHaveOnlyWholeTransactions() async throws {
         try await withCluster(try Cluster(shards: Bank.shards)) { cluster in
             try cluster.startServing()
             let bank = Bank()
@@ -55,7 +55,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aBackupOfSeveralShardsNeedsLeadersUnlessItIsToldOtherwise() async throws {
+    @Test(.timeLimit(.minutes(3))) func multiShardBackupWithoutLeadersNeedsWithoutMajorityFlag() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             cluster.kill(Array(cluster.nodes.dropLast()))

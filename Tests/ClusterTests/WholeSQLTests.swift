@@ -18,7 +18,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func sqlRefusesADamagedValueOfARunningOrStoppedNodeOrABackup() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlRefusesDamagedValueInNodeOrBackup() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let node = cluster.nodes[0]
             let query = "\"SELECT value FROM strings WHERE key = 'balance'\""
@@ -41,7 +41,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func sqlShowsNoKeyThatAFlushHasTakenFromClients() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlHidesKeysOfFlushInProgress() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             try cluster.startAll()
             cluster.insist("SET", "first", "1")

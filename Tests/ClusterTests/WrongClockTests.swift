@@ -6,7 +6,7 @@ import Testing
 extension ClusterTests {
     @Suite("loses nothing to a clock that was ahead", .serialized, .enabled(if: Program.path(of: "cc") != nil, "no C compiler"))
     struct WrongClocks {
-        @Test(.timeLimit(.minutes(3))) func noTTLGoesBetweenShardsOfDifferentTimes() async throws {
+        @Test(.timeLimit(.minutes(3))) func keyWithTTLIsNotMovedBetweenShardsWithDifferentClocks() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
                 try cluster.startAhead()
                 cluster.insist("SET", "a", "1", "EX", "600")
@@ -46,7 +46,7 @@ extension ClusterTests {
         }
 
         @Test(.timeLimit(.minutes(3)))
-        func aGenerationOfTheFutureHidesNoLaterOne() async throws {
+        func futureDatedBackupGenerationDoesNotHideNewerOne() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
                 try cluster.startAhead()
                 _ = try cluster.startFollower().killAndWait()

@@ -85,7 +85,7 @@ import Testing
         #expect("\(String(describing: error))".contains("the cluster file has no users"))
     }
 
-    @Test(.timeLimit(.minutes(1))) func whatIsSetIsThereUntilItIsDeleted() async throws {
+    @Test(.timeLimit(.minutes(1))) func valueIsReadableUntilDeletedOrExpired() async throws {
         try await withNode { node in
             let store = node.store
             #expect(try await store.get("a") == nil)
@@ -120,7 +120,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func aTransactionSeesItsOwnWritesAndHappensAsAWhole() async throws {
+    @Test(.timeLimit(.minutes(1))) func transactionSeesOwnWritesAndIsAtomic() async throws {
         struct Abandoned: Error {}
         try await withNode { node in
             try await node.store.set("a", to: "old")
@@ -164,7 +164,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func twoSpellingsOfALetterAreTwoKeys() async throws {
+    @Test(.timeLimit(.minutes(1))) func composedAndDecomposedUnicodeKeysAreDistinct() async throws {
         try await withNode { node in
             let seen = try await node.store.transaction { transaction in
                 transaction.set("\u{E9}", to: "composed")
@@ -177,7 +177,7 @@ import Testing
     }
 
     @Test(.timeLimit(.minutes(1)), arguments: [("z", true), ("a", true), ("a", false)])
-    func aBodyThatHasReadTwoStatesRunsAgain(second: String, throwsError: Bool) async throws {
+    func transactionRetriesAfterInconsistentReads(second: String, throwsError: Bool) async throws {
         struct Unequal: Error {}
         try await withNode { node in
             let areEqual = try await node.store.transaction { transaction in
@@ -191,7 +191,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func anyCommandOnKeysIsCarriedOut() async throws {
+    @Test(.timeLimit(.minutes(1))) func sendRunsDataCommandsAndRefusesConnectionCommands() async throws {
         try await withNode { node async throws in
             let (store, key) = (node.store, [255, 0, 13, 10] as [UInt8])
             #expect(try await store.send([Array("RPUSH".utf8), key, key, []]) == .integer(2))
@@ -227,7 +227,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func whatIsNotAllowedIsRefused() async throws {
+    @Test(.timeLimit(.minutes(1))) func oversizedKeysAndValuesAreRefused() async throws {
         try await withNode { node in
             func kind(_ body: () async throws -> Void) async -> DecreeError.Kind? {
                 do { try await body() } catch { return (error as? DecreeError)?.kind }
@@ -242,7 +242,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func aNodeIsAServiceAndKeepsItsData() async throws {
+    @Test(.timeLimit(.minutes(1))) func nodeRunsInServiceGroupAndKeepsDataAcrossRestart() async throws {
         let node = try await open()
         let group = ServiceGroup(services: [node], logger: Self.silent)
         async let running: Void = group.run()

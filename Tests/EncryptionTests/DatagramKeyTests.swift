@@ -29,7 +29,7 @@ import Testing
         } catch { if let reason { #expect(error == reason) } }
     }
 
-    @Test func aFrameComesThroughOnce() throws {
+    @Test func sealedFrameOpensOnceAndReplayIsRefused() throws {
         var (sealer, opener) = pair()
         for text in ["", "frame", String(repeating: "x", count: 1_400)] {
             let frame = ByteBuffer(string: text)
@@ -41,7 +41,7 @@ import Testing
         }
     }
 
-    @Test func aChangedBitIsNoticed() throws {
+    @Test func tamperedDatagramIsRefused() throws {
         var (sealer, opener) = pair()
         let datagram = try seal(&sealer, ByteBuffer(string: "frame"))
         for index in 6..<datagram.readableBytes {
@@ -54,7 +54,7 @@ import Testing
     }
 
     /// Datagrams may be reordered. Each is accepted once, whatever the order, if it is not much older than the newest.
-    @Test func theOrderDoesNotMatter() throws {
+    @Test func reorderedDatagramsAreEachAcceptedOnce() throws {
         var (sealer, opener) = pair()
         var random = SplitMix64(seed: 5)
         let datagrams = try (0..<5_000).map { _ in try seal(&sealer, ByteBuffer()) }
@@ -76,7 +76,7 @@ import Testing
         #expect(taken > 3_000)
     }
 
-    @Test func aKeyIsUsedOnceThePeerHasIt() throws {
+    @Test func keyIsUsedOnlyAfterPeerConfirmsIt() throws {
         var (sealer, opener) = (DatagramSealer(sender: 1), DatagramOpener())
         #expect(!sealer.isReady)
         let first = sealer.makeKey(before: 100, at: .now())

@@ -16,7 +16,7 @@ struct ScenarioTests {
     }
 
     @Test(arguments: ["marks-handover", "holders", "holder-admission"])
-    func marksAndReadLeasesKeepTheProperties(name: String) throws {
+    func marksAndReadLeasesKeepAllInvariants(name: String) throws {
         everyStateKeepsTheProperties(scenario: try #require(Scenario.named(name)))
     }
 
@@ -28,7 +28,7 @@ struct ScenarioTests {
         #expect(reason.contains("a read at a holder"))
     }
 
-    @Test func oneScenarioIsOneExploration() {
+    @Test func explorationIsDeterministic() {
         let first = Exploration(.oneLeader)
         let second = Exploration(.oneLeader)
         _ = first.run(statesMax: 1 << 20) { _ in }
@@ -37,14 +37,14 @@ struct ScenarioTests {
         #expect(first.replicaStateCounts == second.replicaStateCounts)
     }
 
-    @Test func whatIsLeftOutIsSaid() {
+    @Test func explorationIsIncompleteWhenStateLimitIsHit() {
         guard case .notComplete = Exploration(.oneLeader).run(statesMax: 100, progress: { _ in }) else {
             Issue.record("a hundred states are not all")
             return
         }
     }
 
-    @Test func aLeaseThatOutlastsItsGrantsIsFoundOutInTheFewestEvents() throws {
+    @Test func leaseOutlastingItsGrantsYieldsShortestCounterexample() throws {
         guard case .violated(let example) = Exploration(.shortGrants).run(statesMax: 1 << 20, progress: { _ in }) else {
             Issue.record("a stale read is not found")
             return
@@ -54,7 +54,7 @@ struct ScenarioTests {
         #expect(example.eventCount == 10)
     }
 
-    @Test func namesAreFoundAndDifferent() {
+    @Test func scenarioNamesAreUniqueAndCanBeLookedUp() {
         #expect(Set(Scenario.all.map(\.name)).count == Scenario.all.count)
         #expect(Scenario.all.allSatisfy { Scenario.named($0.name)?.name == $0.name })
         #expect(Scenario.named("no such thing") == nil)
@@ -65,11 +65,11 @@ struct ScenarioTests {
         try expectComplete(.merge(attempts: 2, writes: 1))
     }
 
-    @Test(arguments: [false, true]) func aShardThatBeginsAgainServesNoKeyThatItHasGivenAway(isMerge: Bool) throws {
+    @Test(arguments: [false, true]) func shardRestartedEmptyDoesNotServeKeysThatMovedAway(isMerge: Bool) throws {
         try expectComplete(.loss(attempts: 2, writes: 1, isMerge: isMerge))
     }
 
-    @Test func transactionsCommitWholeInEveryOrder() throws { try expectComplete(.commit(recoveries: 1)) }
+    @Test func transactionsCommitAtomicallyInEveryOrder() throws { try expectComplete(.commit(recoveries: 1)) }
 
     private func expectComplete(_ exploration: LogExploration) throws {
         let result = try exploration.run(statesMax: 1 << 20)

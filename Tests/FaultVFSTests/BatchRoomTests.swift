@@ -64,13 +64,13 @@ import Testing
         #expect(try rowCount(of: "key_values") == 1200)
     }
 
-    @Test func scatteredElementsFitIntoTheReserve() throws {
+    @Test func scatteredElementDeletesFitIntoReserve() throws {
         let fill = (10_000..<19_000).map { "HSET hash \($0) " + String(repeating: "x", count: 700) }
         try run(fill: fill, deletes: commands("HDEL hash", count: 1500, namesOfEach: 20, distance: 6))
         #expect(try rowCount(of: "element_rows") == 7500)
     }
 
-    @Test func deletedCollectionsFitIntoTheReserve() throws {
+    @Test func deletingCollectionsFitsIntoReserve() throws {
         let fields = (0..<6).map { " \($0) " + String(repeating: "x", count: 700) }.joined()
         let fill = (10_000...10_600).map { "HSET \($0)" + fields }
         try run(fill: fill, deletes: commands("DEL", namesOfEach: 600, distance: 1), stepCount: 100)
@@ -79,7 +79,7 @@ import Testing
     }
 
     /// The stream's own element count is only 1.
-    @Test func pendingEntriesFitIntoTheReserve() throws {
+    @Test func deletingStreamWithPendingEntriesFitsIntoReserve() throws {
         let consumer = String(repeating: "x", count: 700)
         let reads = Array(repeating: "XREADGROUP GROUP group \(consumer) COUNT 100 STREAMS stream >", count: 30)
         let fill = ["XGROUP CREATE stream group 0 MKSTREAM"] + (1...3000).map { "XADD stream \($0) field value" } + reads
@@ -94,7 +94,7 @@ import Testing
         #expect((600..<900).contains(try rowCount(of: "long_values") ?? 0))
     }
 
-    @Test func aDeletedCollectionGetsTheReserveToMakeRoom() throws {
+    @Test func deletedCollectionIsReclaimedOnFullDiskUsingReserve() throws {
         let fill = (0..<1100).map { "HSET hash \($0) " + String(repeating: "x", count: 700) }
         try run(fill: fill, deletes: ["DEL hash"])
         machine.disk.setCapacity(bytes: machine.disk.usedBytes + 3 << 20)
@@ -124,7 +124,7 @@ import Testing
 
     /// While a reader is open, shrinking only lengthens the write-ahead log. It would take the space that other shards need for their
     /// deletes.
-    @Test(arguments: [true, false]) func besideAReaderShrinkingLeavesTheReserveAlone(isOfElements: Bool) throws {
+    @Test(arguments: [true, false]) func shrinkingDoesNotUseReserveWhileReaderIsOpen(isOfElements: Bool) throws {
         try machine.environment.fileSystem.preallocateFile("/node/RESERVE", byteCount: 2 << 20)
         let replica = try openBeforeShrinking(isOfElements: isOfElements)
         defer { replica.close() }
@@ -140,7 +140,7 @@ import Testing
     }
 
     /// Shrinking steps have no slot, so the table counts as durable throughout.
-    @Test func afterAReaderTheSpaceOfStepsComesBackWithoutAWrite() throws {
+    @Test func walIsTruncatedAfterReaderEndsWithoutFurtherWrites() throws {
         let replica = try openBeforeShrinking(isOfElements: false)
         defer { replica.close() }
         let reader = try Connection(path: tablePath, access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)
@@ -178,7 +178,7 @@ import Testing
     }
 
     /// The other shards need the rest for their deletes.
-    @Test func onAFullDiskAReaderCostsAboutHalfOfWhatIsLeft() throws {
+    @Test func openReaderOnFullDiskCostsAboutHalfOfFreeSpace() throws {
         machine.disk.setCapacity(bytes: 48 << 20)
         let replica = try open(reserve: 64 << 20, replicaCount: 8)
         defer { replica.close() }
@@ -194,7 +194,7 @@ import Testing
     }
 
     /// On its usual schedule the ledger's write-ahead log would reach 4 MB.
-    @Test func onAFullDiskTheWriteAheadLogOfTheLedgerStaysShort() throws {
+    @Test func ledgerWALStaysShortOnFullDisk() throws {
         machine.disk.setCapacity(bytes: 32 << 20)
         let replica = try open(reserve: 128 << 20)
         defer { replica.close() }
@@ -219,7 +219,7 @@ import Testing
         return replica
     }
 
-    @Test func aBatchThatHasLostItsSpaceIsWrittenAfterAReopening() throws {
+    @Test func batchThatOutgrewFreeSpaceIsWrittenAfterReopen() throws {
         try stallBatch(of: commands("DEL", namesOfEach: 20, distance: 3)).close()
         #expect(reports.seen.oversizedBatchesAfter.first == Slot(1801))
         try #require(rowCount(of: "key_values") == 1800)
@@ -228,13 +228,13 @@ import Testing
         #expect(reports.seen.failures.isEmpty)
     }
 
-    @Test func aSingleEntryAsksForNoReopening() throws {
+    @Test func stalledSingleEntryBatchDoesNotRequestReopen() throws {
         try stallBatch(of: commands("DEL", namesOfEach: 600, distance: 3)).close()
         #expect(reports.seen.oversizedBatchesAfter.isEmpty)
     }
 
     /// Half of a replica's share of the reserve is 512 KiB.
-    @Test(arguments: [true, false]) func onAFullDiskShrinkingKeepsToAShareOfTheReserve(isOfElements: Bool) throws {
+    @Test(arguments: [true, false]) func shrinkingOnFullDiskStaysWithinShareOfReserve(isOfElements: Bool) throws {
         try openBeforeShrinking(isOfElements: isOfElements).close()
         machine.disk.setCapacity(bytes: machine.disk.usedBytes + 32 << 20)
         let replica = try open(reserve: 64 << 20, replicaCount: 64)
@@ -246,7 +246,7 @@ import Testing
     }
 
     /// The write-ahead logs of all batches together would take more than the reserve.
-    @Test func manyShardsTakeDeletesOnAFullDisk() throws {
+    @Test func manyShardsApplyDeletesOnFullDiskWithoutStalling() throws {
         let fill = (10_000..<10_200).map { "SET \($0) " + String(repeating: "x", count: 1200) }
         let requests = fill + commands("DEL", count: 30, namesOfEach: 1, distance: 6)
         let entries = [opening] + zip(UInt64(2)..., requests).map { entry($0, .request($1), answeredBelow: $0) }
@@ -282,14 +282,14 @@ import Testing
         #expect(reports.seen.receipts.count == 8 * 60)
     }
 
-    @Test func aBatchThatFindsNoSpaceLeavesItToOthers() throws {
+    @Test func stalledBatchReleasesItsDiskSpace() throws {
         let replica = try stallBatch(of: commands("DEL", namesOfEach: 600, distance: 3))
         defer { replica.close() }
         #expect(machine.environment.fileSystem.freeBytes(in: "/node") ?? 0 > 1 << 20)
     }
 
     /// If the log were truncated, another program might take the freed space.
-    @Test func aWriteAheadLogKeepsTheSpaceThatItHadBeforeTheDiskWasFull() throws {
+    @Test func ledgerWALIsNotTruncatedWhenDiskFills() throws {
         let replica = try open(replicaCount: 64)
         defer { replica.close() }
         func commit(_ numbers: ClosedRange<UInt64>) {

@@ -6,7 +6,7 @@ import Testing
 struct CopyTests {
     /// Nothing that is done to the copy may change the original disk.
     @Test(arguments: 1...20)
-    func itHasWhatWasSyncedAndTheDiskGoesOn(seed: UInt64) throws {
+    func powerLossCopyHasSyncedDataAndLeavesOriginalRunning(seed: UInt64) throws {
         let machine = try Machine(seed: seed)
         let path = "/node/numbers.sqlite"
         let database = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: machine.vfs.name)

@@ -28,7 +28,7 @@ import Testing
 
     /// SQLite would truncate the log at the flipped bit, and report no error. Storage finds the damage, except in the last transaction:
     /// there a flipped bit looks like a torn write.
-    @Test func aChangedBitInALedgersLogLosesAtMostTheLastWriteSilently() throws {
+    @Test func bitFlipInLedgerWALSilentlyLosesAtMostLastWrite() throws {
         let script = ReplicaScript(writes: 12, payload: 3000, restartEvery: nil)
         let length = try #require(killedRun(script).machine.disk.contents(of: Self.ledgerLog)?.count)
         #expect(length > 100_000)
@@ -61,7 +61,7 @@ import Testing
     }
 
     /// SQLite would treat the log as empty. A table that lags behind would not reveal the loss.
-    @Test(arguments: [512, 4096]) func zerosAtTheStartOfALedgersLogAreFound(byteCount: Int) throws {
+    @Test(arguments: [512, 4096]) func zeroedStartOfLedgerWALIsDetected(byteCount: Int) throws {
         let run = try killedRun(ReplicaScript(writes: 12, payload: 3000, restartEvery: nil))
         try run.machine.environment.fileSystem.write([UInt8](repeating: 0, count: byteCount), to: Self.ledgerLog, at: 0)
         let error = #expect(throws: StorageError.self) { _ = try run.open(Recorder()) }
@@ -69,7 +69,7 @@ import Testing
     }
 
     /// Each frame repeats the header's salts, and is checked against the one before it.
-    @Test func aLedgersLogWithoutItsHeaderLosesNothing() throws {
+    @Test func zeroedLedgerWALHeaderLosesNothing() throws {
         var run = try killedRun(ReplicaScript(writes: 12, payload: 3000, restartEvery: nil))
         try run.machine.environment.fileSystem.write([UInt8](repeating: 0, count: 32), to: Self.ledgerLog, at: 0)
         #expect(run.violation() == nil)
@@ -77,7 +77,7 @@ import Testing
 
     /// Everything that the table loses is still in the ledger. But the table's file already contains pages that only the later commits of
     /// its log change. With the earlier commits alone, the pages would not fit together.
-    @Test func aChangedBitInATablesLogLosesNothing() throws {
+    @Test func bitFlipInTableWALLosesNothing() throws {
         // After a compaction, a lost table could only come from a peer.
         let script = ReplicaScript(writes: 120, payload: 1000, restartEvery: 100, keyCount: 1009, compacts: false)
         let length = try #require(killedRun(script).machine.disk.contents(of: Self.table + "-wal")?.count)
@@ -92,7 +92,7 @@ import Testing
     /// After a power loss during a checkpoint, the database file may contain any of the copied pages, beside a log that has all of them. If
     /// a bit of that log is flipped, SQLite drops commits that are partly in the file. The replica then has to rebuild the table, and must
     /// start in any case.
-    @Test(arguments: 1...40 as ClosedRange<UInt64>) func aChangedBitBesideAHalfCopiedTableLosesNothing(seed: UInt64) throws {
+    @Test(arguments: 1...40 as ClosedRange<UInt64>) func bitFlipInTableWALAfterInterruptedCheckpointLosesNothing(seed: UInt64) throws {
         let script = ReplicaScript(writes: 120, payload: 1000, restartEvery: 100, keyCount: 1009, compacts: false)
         var random = SplitMix64(seed: seed)
         var run = try ReplicaRun(seed: seed, script: script)

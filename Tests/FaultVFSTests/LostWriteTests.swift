@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [Fault.lostWrite, .misdirectedWrite]) func noReplicaAnswersWrongly(fault: Fault) throws {
+    @Test(arguments: [Fault.lostWrite, .misdirectedWrite]) func lostOrMisdirectedWriteCausesNoWrongAnswer(fault: Fault) throws {
         var answeredCount = 0
         for number in 1...1000 {
             let machine = try Machine(seed: UInt64(number))

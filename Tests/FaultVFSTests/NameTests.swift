@@ -25,7 +25,7 @@ import Testing
         #expect((1..<50).contains(lost))
     }
 
-    @Test func whatIsInALostDirectoryIsLost() throws {
+    @Test func contentsOfUnsyncedDirectoryAreLostWithIt() throws {
         var lost = 0
         for seed: UInt64 in 1...50 {
             let disk = SimulatedDisk(seed: seed)
@@ -43,7 +43,7 @@ import Testing
         #expect((1..<50).contains(lost))
     }
 
-    @Test func aRenameIsFoundDoneOrNot() throws {
+    @Test func unsyncedRenameIsAtomicAcrossCrash() throws {
         var names: Set<[String]> = []
         for seed: UInt64 in 1...50 {
             let disk = SimulatedDisk(seed: seed)
@@ -58,7 +58,7 @@ import Testing
         #expect(names == [["a"], ["b"]])
     }
 
-    @Test func aDeadProcessMakesNoNames() throws {
+    @Test func deadProcessCannotCreateDirectory() throws {
         let disk = SimulatedDisk(seed: 1)
         let process = DiskProcess(disk)
         disk.kill()

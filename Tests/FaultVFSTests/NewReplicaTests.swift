@@ -28,7 +28,7 @@ import Testing
     }
 
     /// The template file is created once, at some real time of day. A simulation must not see that time.
-    @Test func aNewFileHasOnlyTheTimeOfItsMachine() throws {
+    @Test func newLedgerContainsOnlySimulatedTime() throws {
         let machine = try Machine(seed: 1)
         let replica: OpenReplica = try open(on: machine)
         defer { withExtendedLifetime(replica) {} }

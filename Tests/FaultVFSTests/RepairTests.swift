@@ -9,7 +9,7 @@ import Testing
 @Suite struct TableRepairTests {
     private let table = RepairableReplica.table
 
-    @Test func aTableWithABadIndexIsMadeAgainFromItsRows() throws {
+    @Test func tableWithDamagedIndexIsRebuiltFromItsRows() throws {
         let replica = try RepairableReplica()
         try replica.spoilIndex()
         try replica.expectNothingLost()
@@ -17,7 +17,7 @@ import Testing
         #expect(replica.machine.disk.contents(of: table) == nil)
     }
 
-    @Test(arguments: [false, true]) func aTableWithoutProofIsLeftAsItIs(isPageOutdated: Bool) throws {
+    @Test(arguments: [false, true]) func tableWithUnverifiableRowsIsRefusedAndLeftUnchanged(isPageOutdated: Bool) throws {
         let replica = try RepairableReplica()
         let offset = try replica.page(of: table, kind: 13, with: "value49.")
         try replica.spoilTable(
@@ -29,7 +29,7 @@ import Testing
         #expect(replica.machine.disk.names(in: "/node/shard1/snapshots").isEmpty)
     }
 
-    @Test func aTableWithoutItsSessionsHasNoProof() throws {
+    @Test func tableWithDamagedSessionsIsNotRepaired() throws {
         let replica = try RepairableReplica()
         try replica.spoilTable(at: 6 * 4096, with: zeros(4096))
         #expect(throws: StorageError.self) { _ = try replica.open() }
@@ -47,7 +47,7 @@ import Testing
         try replica.expectNothingLost()
     }
 
-    @Test func aReplicaWithPeersRepairsOnlyOnceNoneHasASnapshot() throws {
+    @Test func replicaRepairsTableOnlyAfterNoPeerHasSnapshot() throws {
         let replica = try RepairableReplica(memberCount: 3)
         try replica.spoilIndex()
         let waiting = try replica.open()
@@ -77,7 +77,7 @@ import Testing
         try replica.expectNothingLost()
     }
 
-    @Test func aReplicaWithPeersTriesOnlyOnce() throws {
+    @Test func replicaWithPeersDoesNotRetryFailedRepair() throws {
         let replica = try RepairableReplica(memberCount: 3)
         try replica.spoilTable(at: try replica.page(of: table, kind: 13, with: "value49."), with: zeros(4096))
         try replica.open().close()
@@ -120,7 +120,7 @@ import Testing
     }
 
     /// The newest segment reuses the row IDs of the first, whose old rows remain past the end of the log.
-    @Test(arguments: [1, 3] as [UInt16], [false, true]) func afterAKillOnlyASingleMemberKnowsWhereItsLogEnds(
+    @Test(arguments: [1, 3] as [UInt16], [false, true]) func afterKillOnlySoleMemberRepairsDamagePastLogEnd(
         memberCount: UInt16, isKilled: Bool
     ) throws {
         let replica = try RepairableReplica(memberCount: memberCount)
@@ -136,7 +136,7 @@ import Testing
         reopened?.close()
     }
 
-    @Test func aReplicaThatFindsDamageAheadOfItsWritesKnowsWhereItsLogEnds() throws {
+    @Test func damagePastLogEndFoundWhileRunningIsRepairedAfterKill() throws {
         let replica = try RepairableReplica(memberCount: 3)
         let running = try replica.open()
         running.ledger.commit(LedgerWrite(number: 1, entries: (303...390).map { set($0, "later", RepairableReplica.value($0)) }))
@@ -149,7 +149,7 @@ import Testing
         reopened.close()
     }
 
-    @Test func aFrameWithTheRowsOfAFormerOneBringsNoFormerPromiseBack() throws {
+    @Test func walFrameWithStaleRowsDoesNotRestoreOlderPromise() throws {
         let (replica, log) = (try RepairableReplica(memberCount: 3, isKilled: true), ledger + "-wal")
         // The last commit does not write the `acceptor` table, so the frame with the newest promise is not the last frame.
         let running = try replica.open()
@@ -173,7 +173,7 @@ import Testing
         try replica.expectNothingLost()
     }
 
-    @Test func aMarkedLedgerWithoutItsWALIsNotRepaired() throws {
+    @Test func ledgerMarkedDamagedIsNotRepairedWithoutItsWAL() throws {
         let replica = try RepairableReplica(isKilled: true)
         try replica.machine.environment.fileSystem.delete(ledger + "-wal")
         try replica.overwrite(ledger + "-shm", at: 0, with: zeros(16) + [9] + zeros(83))
@@ -189,7 +189,7 @@ import Testing
         #expect(replica.machine.environment.fileSystem.fileIdentity(of: ledger) == before)
     }
 
-    @Test func noLostPageMakesItForgetAnything() throws {
+    @Test func repairOfAnyLedgerPageKeepsPromiseAndOpenEntries() throws {
         let pageCount = try RepairableReplica().machine.disk.byteCount(of: ledger) / 4096
         var repairedCount = 0
         for page in 0..<pageCount {
@@ -224,7 +224,7 @@ import Testing
 
     /// The page that the frame belonged to has an older version, whose rows all have valid checksums.
     @Test(arguments: [[0, 0, 3], [0, 0, 0, 0x65], [9, 9, 9, 9, 9, 9, 9, 9], [0, 0, 0, 0]] as [[UInt8]])
-    func aFrameWithAnotherPageNumberLosesNoSyncedCommit(start: [UInt8]) throws {
+    func walFrameWithWrongPageNumberLosesNoSyncedCommit(start: [UInt8]) throws {
         let log = ledger + "-wal"
         let length = try RepairableReplica(isKilled: true).machine.disk.byteCount(of: log)
         for offset in stride(from: 32, to: length - 4120, by: 4120) {
@@ -240,7 +240,7 @@ import Testing
 @Suite struct RepairCrashTests {
     /// On the tight disk, the space suffices for only one repair at a time.
     @Test(arguments: [false, true], ReplicaCrashTests.End.allCases)
-    func aRepairMayEndAtEveryWriteAndSync(ofLedger: Bool, end: ReplicaCrashTests.End) throws {
+    func repairSurvivesCrashAtEveryWriteAndSync(ofLedger: Bool, end: ReplicaCrashTests.End) throws {
         var number = 0
         while true {
             number += 1

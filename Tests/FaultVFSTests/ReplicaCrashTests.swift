@@ -12,7 +12,7 @@ import Testing
     }
 
     /// Plays the script once for each operation that changes the disk, and ends the process at that operation.
-    @Test(arguments: End.allCases) func itMayEndAtEveryWriteAndSync(end: End) throws {
+    @Test(arguments: End.allCases) func replicaSurvivesCrashAtEveryWriteAndSync(end: End) throws {
         let script = ReplicaScript(writes: 16)
         var number = 0
         var compactedUpTo = Slot.none
@@ -42,7 +42,7 @@ import Testing
     }
 
     /// The script is long enough for checkpoints between the commits.
-    @Test(arguments: 1...12 as ClosedRange<UInt64>) func itMayEndAnywhereInALongLife(seed: UInt64) throws {
+    @Test(arguments: 1...12 as ClosedRange<UInt64>) func replicaSurvivesRandomPowerLossesInLongRun(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var run = try ReplicaRun(seed: seed, script: ReplicaScript(writes: 60, payload: 60_000))
         for life in 1...4 {

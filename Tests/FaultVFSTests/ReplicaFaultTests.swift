@@ -55,7 +55,7 @@ import Testing
     }
 
     /// The power fails at each operation of the next open in turn.
-    @Test func aFailedSyncAndALossOfPowerWhileItIsPutRightLoseNothing() throws {
+    @Test func aFailedSyncAndALossOfPowerDuringRecoveryLoseNothing() throws {
         let script = ReplicaScript(writes: 8, payload: 3000)
         for (sync, second) in (4...32).flatMap({ sync in (1...12).map { (sync, $0) } }) {
             var run = try ReplicaRun(seed: UInt64(sync * 100 + second), script: script)
@@ -74,7 +74,7 @@ import Testing
 
     /// The next process rewrites the table's log, and relies on it only after a checkpoint has synced it. Otherwise the table would have to
     /// be rebuilt.
-    @Test func aFailedSyncOfATableAndALossOfPowerInTheNextLifeLoseNothing() throws {
+    @Test func aFailedSyncOfATableAndALossOfPowerAfterRestartLoseNothing() throws {
         let script = ReplicaScript(writes: 24, payload: 3000)
         for (sync, second) in (1...6).flatMap({ sync in (1...60).map { (sync, $0) } }) {
             var run = try ReplicaRun(seed: UInt64(sync * 100 + second), script: script)
@@ -100,12 +100,12 @@ import Testing
     }
 
     /// Writes resume by themselves once there is space again. Only a replica that can't open for lack of space reports an error and ends.
-    @Test(arguments: [(false, 100), (true, 40)]) func aWriteWithoutRoomIsTriedAgainAndLosesNothing(isLayered: Bool, writesMin: Int) throws {
+    @Test(arguments: [(false, 100), (true, 40)]) func writeOnFullDiskIsRetriedAndLosesNothing(isLayered: Bool, writesMin: Int) throws {
         let (failures, operations) = try spoil(.full, [.write], kind: .full, isLayered: isLayered)
         #expect(operations > writesMin && failures < operations * 2 / 3, "\(failures) of \(operations)")
     }
 
-    @Test func aDiskOfAnySizeMayFillUp() throws {
+    @Test func fullDiskOfAnyCapacityLosesNothing() throws {
         for kilobytes in stride(from: 0, to: 400, by: 20) {
             var run = try ReplicaRun(seed: 1, script: ReplicaScript(writes: 24, payload: 5000))
             run.machine.disk.setCapacity(bytes: kilobytes << 10)

@@ -60,7 +60,7 @@ import Testing
 
     private var reserve: Int { machine.disk.byteCount(of: "/node/RESERVE") }
 
-    @Test func theReserveIsTakenWhereThereIsRoomForIt() throws {
+    @Test func reserveIsCreatedOnlyWithEnoughFreeSpace() throws {
         let replica = try open()
         setFree(200_000)
         executor.runDelayed()
@@ -72,7 +72,7 @@ import Testing
         replica.close()
     }
 
-    @Test func belowTheReserveThereIsNoRoomUntilThereIsMore() throws {
+    @Test func diskCountsAsFullBelowReserveSizeWithHysteresis() throws {
         let replica = try open()
         setFree(300_000)
         executor.runDelayed()
@@ -86,7 +86,7 @@ import Testing
         replica.close()
     }
 
-    @Test(arguments: [false, true]) func aWriteThatFindsNoRoomTakesTheReserve(hasQuota: Bool) throws {
+    @Test(arguments: [false, true]) func writeOnFullDiskUsesReserve(hasQuota: Bool) throws {
         machine.vfs.hasQuota = hasQuota
         let replica = try open()
         setFree(300_000)
@@ -104,7 +104,7 @@ import Testing
         replica.close()
     }
 
-    @Test(arguments: [false, true]) func aWriteWithoutRoomWaitsForItAndLosesNothing(hasQuota: Bool) throws {
+    @Test(arguments: [false, true]) func writeOnFullDiskWaitsForSpaceAndLosesNothing(hasQuota: Bool) throws {
         machine.vfs.hasQuota = hasQuota
         let replica = try open()
         replica.ledger.commit(LedgerWrite(number: 1, entries: [entry(1)], chosenUpTo: Slot(1)))
@@ -124,7 +124,7 @@ import Testing
     }
 
     /// A compaction helps immediately, because later writes reuse the freed pages.
-    @Test func compactionGoesOnWithoutRoom() throws {
+    @Test func compactionContinuesOnFullDisk() throws {
         let replica = try open()
         setFree(1_000_000)
         executor.runDelayed()
@@ -141,7 +141,7 @@ import Testing
 
     /// The log may lose only rows that the table holds durably. So a lack of space must trigger a checkpoint of the table, which would
     /// otherwise be due much later.
-    @Test func whereRoomIsLostTheTableIsDurableAtOnceAndTheReserveStays() throws {
+    @Test func lowSpaceCheckpointsTableImmediatelyAndKeepsReserve() throws {
         let replica = try open()
         setFree(1_000_000)
         executor.runDelayed()
@@ -155,7 +155,7 @@ import Testing
         replica.close()
     }
 
-    @Test(arguments: [false, true]) func aCheckpointThatFindsNoRoomTakesTheReserve(hasQuota: Bool) throws {
+    @Test(arguments: [false, true]) func checkpointOnFullDiskUsesReserve(hasQuota: Bool) throws {
         machine.vfs.hasQuota = hasQuota
         let replica = try open()
         setFree(1_000_000)
@@ -170,7 +170,7 @@ import Testing
         replica.close()
     }
 
-    @Test(arguments: [false, true]) func aSnapshotThatFindsNoRoomIsGivenUp(hasQuota: Bool) throws {
+    @Test(arguments: [false, true]) func snapshotOnFullDiskIsAbandoned(hasQuota: Bool) throws {
         machine.vfs.hasQuota = hasQuota
         var replica = try open()
         apply(through: 5, bytes: 10_000, replica)
@@ -185,7 +185,7 @@ import Testing
     }
 
     /// After a checkpoint has failed for lack of space, only the continued lack of space triggers another one.
-    @Test func withoutRoomTheTableIsMadeDurableAsSoonAsThatIsPossible() throws {
+    @Test func checkpointOnFullDiskIsRetriedUntilItFits() throws {
         let replica = try open { $0.diskReserveBytes = 200_000 }
         apply(through: 5, bytes: 10_000, replica)
         // Too little to create a reserve, which the checkpoint could otherwise use.
@@ -203,7 +203,7 @@ import Testing
         replica.close()
     }
 
-    @Test func withoutRoomPagesGoBackWhenNobodyWaits() throws {
+    @Test func idleLedgerReleasesFreePagesWhenSpaceIsLow() throws {
         let replica = try open { $0.ledgerFramesPerCheckpoint = 4 }
         setFree(1_000_000)
         executor.runDelayed()

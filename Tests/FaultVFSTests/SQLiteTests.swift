@@ -13,19 +13,19 @@ import Testing
         return found
     }
 
-    @Test(arguments: [false, true]) func whatIsSyncedSurvivesEveryCrash(isLayered: Bool) throws {
+    @Test(arguments: [false, true]) func syncedCommitsSurviveEveryCrash(isLayered: Bool) throws {
         let found = try violations("FULL", seeds: 1...200, isLayered: isLayered)
         #expect(found.isEmpty, "by seed: \(found)")
     }
 
     /// Proves that the test above can find losses.
-    @Test(arguments: ["NORMAL", "OFF"]) func whatIsNotSyncedIsLost(synchronous: String) throws {
+    @Test(arguments: ["NORMAL", "OFF"]) func unsyncedCommitsCanBeLostInCrash(synchronous: String) throws {
         #expect(try violations(synchronous, seeds: 1...40, isLayered: false).count > 20)
         // A commit that is a single write survives intact more often.
         #expect(try violations(synchronous, seeds: 1...40, isLayered: true).count > 10)
     }
 
-    @Test func theSameSeedCrashesToTheSameBytes() throws {
+    @Test func sameSeedLeavesSameBytesAfterCrashes() throws {
         func run() throws -> [[UInt8]?] {
             var database = try CrashingDatabase(seed: 7, synchronous: "FULL")
             _ = try database.violation(crashes: 3)
@@ -38,7 +38,7 @@ import Testing
     }
 
     /// Parallel simulations all seed SQLite, while other threads open files on the real disk.
-    @Test func seedingLeavesTheProgramsFileSystemAsItIs() async {
+    @Test func seedingSQLiteDoesNotDisturbDefaultVFS() async {
         await withDiscardingTaskGroup { group in
             for task: UInt64 in 1...4 {
                 group.addTask {
@@ -100,7 +100,7 @@ import Testing
         #expect(try connect().integer("SELECT sum(n) FROM t") == 3)
     }
 
-    @Test func timeAndChanceAreGiven() throws {
+    @Test func sqliteReadsTimeFromVirtualClock() throws {
         let machine = try Machine(seed: 1)
         let connection = try Connection(path: "/node/a.sqlite", access: .readWrite, busyTimeout: 0, vfs: machine.vfs.name)
         #expect(try connection.text("SELECT strftime('%Y-%m-%d %H:%M:%S', 'now')") == "2026-01-01 00:00:00")

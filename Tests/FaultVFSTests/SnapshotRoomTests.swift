@@ -69,7 +69,7 @@ struct SnapshotRoomTests {
         machine.disk.names(in: "/node/\(shard)/snapshots").filter { $0.hasSuffix(".sqlite") || $0.hasSuffix(".part") }
     }
 
-    @Test(arguments: [true, false]) func aDamagedTableStaysUntilAPeersSnapshotNeedsItsRoom(hasFreeSpace: Bool) throws {
+    @Test(arguments: [true, false]) func damagedTableIsKeptUntilPeerSnapshotNeedsItsSpace(hasFreeSpace: Bool) throws {
         let first = try filled()
         first.ledger.compact(upTo: Slot(3), durableUpTo: Slot(4))
         runTimers(3)
@@ -100,7 +100,7 @@ struct SnapshotRoomTests {
         SnapshotChunk(slot: 9, byteCount: byteCount, hash: 1, offset: offset, bytes: [UInt8](repeating: 1, count: 200_000))
     }
 
-    @Test func theRoomThatARefusalNamesIsJustEnough() throws {
+    @Test func snapshotRefusalReportsExactlyTheMissingBytes() throws {
         let replica = try filled()
         defer { replica.close() }
         setFree(2 * Self.reserve)
@@ -121,7 +121,7 @@ struct SnapshotRoomTests {
         #expect(reports.seen.failures == [])
     }
 
-    @Test func anotherShardsSnapshotGivesWayOnceItIsSent() throws {
+    @Test func otherShardsSnapshotIsEvictedOnlyAfterItIsSent() throws {
         let (first, second) = (try filled("a"), try filled("b"))
         defer { for replica in [first, second] { replica.close() } }
         setFree(2 * Self.reserve + 700_000)
@@ -133,7 +133,7 @@ struct SnapshotRoomTests {
         #expect(files("a") == [])
     }
 
-    @Test(arguments: [false, true]) func anUnreadSnapshotGivesWay(isOfSameShard: Bool) throws {
+    @Test(arguments: [false, true]) func unreadSnapshotIsEvictedForNewOne(isOfSameShard: Bool) throws {
         let (first, second) = (try filled("a"), try filled("b"))
         defer { for replica in [first, second] { replica.close() } }
         setFree(2 * Self.reserve + 700_000)
@@ -150,7 +150,7 @@ struct SnapshotRoomTests {
         #expect(files() == ["4.sqlite"])
     }
 
-    @Test func twoCopiesDoNotCountOnTheSameRoom() throws {
+    @Test func concurrentSnapshotCopiesDoNotReserveSameSpace() throws {
         let (first, second) = (try filled("a"), try filled("b"))
         defer { for replica in [first, second] { replica.close() } }
         setFree(2 * Self.reserve + 700_000)
@@ -161,7 +161,7 @@ struct SnapshotRoomTests {
         #expect(reports.seen.offers.map { $0?.slot } == [nil, Slot(4)])
     }
 
-    @Test func aCopyThatEndsWhileItsReplicaClosesLeavesNoClaim() throws {
+    @Test func snapshotCopyEndingDuringCloseReleasesItsReservation() throws {
         let (first, second) = (try filled("a"), try filled("b"))
         defer { second.close() }
         try tableExecutor.hold {
@@ -174,7 +174,7 @@ struct SnapshotRoomTests {
         #expect(make(second) != nil)
     }
 
-    @Test func aCopyIsAbandonedWhenRoomShrinks() throws {
+    @Test func snapshotCopyIsAbandonedWhenFreeSpaceShrinks() throws {
         let replica = try filled()
         defer { replica.close() }
         try tableExecutor.hold {
@@ -187,7 +187,7 @@ struct SnapshotRoomTests {
         #expect(files() == [])
     }
 
-    @Test(arguments: [false, true]) func aKeptSnapshotGoesBeforeAWriteIsRefused(isRestarted: Bool) throws {
+    @Test(arguments: [false, true]) func keptSnapshotIsDeletedBeforeWritesAreRefused(isRestarted: Bool) throws {
         var replica = try filled()
         defer { replica.close() }
         let offer = make(replica)
@@ -245,7 +245,7 @@ struct SnapshotRoomTests {
         #expect(files() == ["incoming-9.part"])
     }
 
-    @Test func aSmallerSnapshotOvertakesOneThatNeverFits() throws {
+    @Test func smallerIncomingSnapshotReplacesOneThatNeverFits() throws {
         let replica = try filled()
         defer { replica.close() }
         replica.snapshots.store(chunk(at: 0, of: .max))
@@ -266,7 +266,7 @@ struct SnapshotRoomTests {
         #expect(files() == [])
     }
 
-    @Test(arguments: [false, true]) func aTransferIsAbandonedWhenRoomShrinks(isSenderSilent: Bool) throws {
+    @Test(arguments: [false, true]) func snapshotTransferIsAbandonedWhenFreeSpaceShrinks(isSenderSilent: Bool) throws {
         let replica = try filled()
         defer { replica.close() }
         replica.snapshots.store(chunk(at: 0))

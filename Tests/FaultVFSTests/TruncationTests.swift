@@ -46,7 +46,7 @@ import Testing
         return calls.withLock { $0 }
     }
 
-    @Test func aPowerCutBetweenThePiecesLeavesASoundTable() throws {
+    @Test func powerLossDuringChunkedWALTruncationLeavesTableIntact() throws {
         let calls = try write(on: try Machine(seed: 0), failing: 0)
         let cuts = calls.indices.filter { calls[$0].action == .truncate && calls[$0].path.hasSuffix("-wal") }
         #expect(cuts.count == 3)
@@ -65,7 +65,7 @@ import Testing
     }
 
     /// The first commit after a checkpoint truncates the log to its limit, and SQLite ignores errors of that truncation.
-    @Test func noCheckpointFollowsAFailedSyncBetweenThePieces() throws {
+    @Test func checkpointFailsAfterFailedSyncInChunkedWALTruncation() throws {
         let machine = try Machine(seed: 0)
         machine.vfs.pacing = FileLayer.Pacing()
         let connection = try Connection(path: "/node/table-rows.sqlite", access: .readWrite, busyTimeout: 0, vfs: machine.vfs.name)

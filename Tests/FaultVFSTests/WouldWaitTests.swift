@@ -51,7 +51,7 @@ import Testing
     private func inline(_ line: String) -> Outcome? { table.answerInline(.request(line), at: InlineReadRequirements()) }
 
     @Test(arguments: ["GET key900", "GET key900x", "EXISTS key900", "HGETALL hash", "HGET hash a", "MGET key2 key900"])
-    func anInlineReadTakesOnlyWhatTheKernelHas(line: String) throws {
+    func inlineReadUsesOnlyPagesInKernelCache(line: String) throws {
         machine.vfs.refusal = { .pending(offset: $0) }
         #expect(inline(line) == nil)
         machine.vfs.refusal = { _ in nil }
@@ -63,7 +63,7 @@ import Testing
     }
 
     /// A read that gave up on the lock during the first poll would queue behind the read that waits for the disk.
-    @Test(arguments: [true, false]) func readsRetryTheLockFromTheFirstMissedPageOn(isOnItsWay: Bool) {
+    @Test(arguments: [true, false]) func readsRetryLockWhileMissedPageIsPending(isOnItsWay: Bool) {
         #expect(inline("GET key3") != nil && !table.retriesLockForReads)
         machine.vfs.refusal = { isOnItsWay ? .pending(offset: $0) : .needsWait }
         #expect(inline("GET key900") == nil)
@@ -74,7 +74,7 @@ import Testing
         #expect(recorder.seen.answers.count == 2 && !table.retriesLockForReads)
     }
 
-    @Test(arguments: [true, false]) func readsOfOtherKeysPassEntriesThatWaitForTheDisk(mayBeInline: Bool) throws {
+    @Test(arguments: [true, false]) func readsOfOtherKeysOvertakeEntriesWaitingForDisk(mayBeInline: Bool) throws {
         let cached = try #require(inline("GET key3"))
         machine.vfs.refusal = { .pending(offset: $0) }
         table.apply([set(2003, "key900", "cold")])
@@ -92,7 +92,7 @@ import Testing
         #expect(recorder.seen.answers.dropFirst() == [cached, .value(bytes("new")), cached])
     }
 
-    @Test func readsPassWritesThatWaitForElements() throws {
+    @Test func readsOvertakeWritesWaitingForElementPages() throws {
         let cached = try #require(inline("GET key3"))
         #expect(inline("HGET large field1000") != nil)
         var offsets: Set<Int64> = []
@@ -110,20 +110,20 @@ import Testing
         #expect(recorder.seen.outcomes.map(\.outcome) == Array(repeating: .integer(0), count: 10))
     }
 
-    @Test func anEntryWhosePageNeverComesWaitsForItOnTheThread() {
+    @Test func entryFallsBackToBlockingReadIfPageStaysPending() {
         machine.vfs.refusal = { .pending(offset: $0) }
         table.apply([set(2003, "key900", "cold")])
         for _ in 0..<600 { thread.runDelayed() }
         #expect(recorder.seen.outcomes.count == 1)
     }
 
-    @Test func aLongValueIsLeftToTheThread() {
+    @Test func longValueIsReadOnTableThreadNotInline() {
         #expect(inline("GET long") == nil)
         table.read([.request("GET long")])
         #expect(recorder.seen.answers.last == .value(bytes(String(repeating: "x", count: 500_000))))
     }
 
-    @Test func cachedKeysAndEntriesPassAReadThatWaitsForTheDisk() {
+    @Test func cachedReadsAndEntriesOvertakeReadWaitingForDisk() {
         machine.vfs.refusal = { .pending(offset: $0) }
         table.read([.request("GET key900"), .request("GET key2")])
         table.apply([set(2003, "key2", "new")])
@@ -135,7 +135,7 @@ import Testing
         #expect(recorder.seen.answers.dropFirst() == [.value(bytes("value900")), .value(bytes("new"))])
     }
 
-    @Test func inAFloodOfColdReadsTheLoopAnswersOnlyFromMemory() {
+    @Test func inlineReadsUseOnlyMemoryDuringFloodOfColdReads() {
         machine.vfs.refusal = { .pending(offset: $0) }
         table.read([.request("GET key900")])
         var isFlooded = false
@@ -159,14 +159,14 @@ import Testing
         #expect(inline("GET key500") == .value(bytes("value500")))
     }
 
-    @Test(arguments: [true, false]) func theThreadWaitsForAPageThatDoesNotComeByItself(isPending: Bool) {
+    @Test(arguments: [true, false]) func readFallsBackToBlockingIfPageDoesNotArrive(isPending: Bool) {
         machine.vfs.refusal = { isPending ? .pending(offset: $0) : .needsWait }
         table.read([.request("GET key900")])
         for _ in 0..<(isPending ? 1000 : 0) { thread.runDelayed() }
         #expect(recorder.seen.answers.last == .value(bytes("value900")))
     }
 
-    @Test(arguments: [true, false]) func waitingReadsAskForTheirPagesTogether(isOneRead: Bool) {
+    @Test(arguments: [true, false]) func waitingReadsPrefetchTheirPagesTogether(isOneRead: Bool) {
         var offsets: Set<Int64> = []
         // Load the upper pages of the B-trees first.
         _ = inline("MGET key1000 key1999")
@@ -179,7 +179,7 @@ import Testing
         #expect(offsets.count >= 5)
     }
 
-    @Test(arguments: [1, 10]) func entriesAskForTheirPagesTogether(runLength: Int) throws {
+    @Test(arguments: [1, 10]) func entriesPrefetchTheirPagesTogether(runLength: Int) throws {
         var offsets: Set<Int64> = []
         machine.vfs.refusal = { offsets.insert($0).inserted ? .pending(offset: $0) : nil }
         let entries = (1...10).map { entry(2002 + $0, .request("APPEND key\(190 * $0) !")) }

@@ -30,7 +30,7 @@ import Testing
         ("SET a " + String(repeating: "v", count: 19_000), 10), ("MULTI;MSET a 1 b 2 c 3 d 4;MSET a 1 b 2 c 3 d 4;EXEC", 10),
         ("EVAL x 1 a", 10),
     ])
-    func aPipelineGetsNoFurtherThanItsWorkAllows(command: String, count: Int) throws {
+    func pipelineAdmissionIsLimitedByWorkUnits(command: String, count: Int) throws {
         try first.send(lines(command, times: 150))
         #expect(service.waitingCount == count)
         if command.hasPrefix("EVAL") { service.replies = [.outcome(.value([1, 3] + ":1\r\n".utf8))] }
@@ -51,7 +51,7 @@ import Testing
         for other in others { #expect(try other.received() == lines("+OK;$1;1", times: 400)) }
     }
 
-    @Test func aLatePipelineGetsAnEqualPart() throws {
+    @Test func latePipelineGetsEqualShare() throws {
         let late = try TestClient(beside: first)
         try first.send(lines("SET a 1", times: 1000))
         try late.send(lines("SET b 1", times: 1000))
@@ -64,20 +64,20 @@ import Testing
         for client in [first, late] { #expect(try (180...220).contains(client.received().count { $0 == "+" })) }
     }
 
-    @Test func wideCommandsOfOthersLeaveAPipelineItsPart() throws {
+    @Test func pipelineKeepsItsShareDespiteOthersManyKeyCommands() throws {
         for _ in 0..<3 { try TestClient(beside: first).send(lines("DEL" + String(repeating: " k", count: 1000), times: 1)) }
         try first.send(lines("SET a 1", times: 150))
         #expect(service.waitingCount == 3 + 25)
     }
 
-    @Test func aFullShardHoldsUpNoOther() throws {
+    @Test func fullShardDoesNotBlockOtherShards() throws {
         try first.send(lines("SET a 1", times: 150))
         service.shard = 1
         try TestClient(beside: first).send(lines("SET b 1", times: 40))
         #expect(service.waitingCount == 140)
     }
 
-    @Test func closedAndBlockedConnectionsDoNotCount() throws {
+    @Test func closedAndBlockedConnectionsUseNoAdmissionShare() throws {
         let (closed, blocked) = (try TestClient(beside: first), try TestClient(beside: first))
         try closed.send(lines("SET a 1", times: 150))
         closed.channel.close(promise: nil)

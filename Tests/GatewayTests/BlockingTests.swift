@@ -13,7 +13,7 @@ import Testing
         if case .command(let command)? = request { command.operation } else { nil }
     }
 
-    @Test func aClientKeepsItsPlaceUntilItHasSomething() throws {
+    @Test func blockedClientKeepsQueuePositionUntilItGetsElement() throws {
         let (client, other) = try { try ($0, TestClient(beside: $0)) }(TestClient())
         client.service.answersAtOnce = false
         try client.send(request(["BLPOP", "q", "r", "0"]) + request(["PING"]))
@@ -37,7 +37,7 @@ import Testing
         #expect(try client.received() == "*2\r\n$1\r\nr\r\n$3\r\njob\r\n+PONG\r\n")
     }
 
-    @Test func repliesBeforeABlockedCommandOutlastAHalfClose() throws {
+    @Test func repliesBeforeBlockedCommandAreSentAfterHalfClose() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.channel.writeInbound(ByteBuffer(string: "PING\r\nBLPOP q 0\r\n"))
@@ -46,7 +46,7 @@ import Testing
     }
 
     @Test(arguments: [("BLPOP q 0", false), ("BLPOP q other 0", true), ("BLMOVE q text LEFT LEFT 0", true)])
-    func aCommandThatMayHaveLeftItsElementSaysSo(command: String, isSaid: Bool) throws {
+    func blockingCommandSendsStopAwaitingIfElementMayRemain(command: String, isSaid: Bool) throws {
         let client = try TestClient()
         try client.send("SET text a\r\nRPUSH q job\r\n")
         client.service.replies = [.outcome(.integer(1))]
@@ -55,7 +55,7 @@ import Testing
         #expect((last.operation is StopAwaiting) == isSaid)
     }
 
-    @Test func aCommandThatBeginsAfterAHalfCloseDoesNotWait() throws {
+    @Test func blockingCommandAfterHalfCloseDoesNotBlock() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send("RPUSH q job\r\nBLPOP q 0\r\nBLPOP q 0\r\n")
@@ -69,7 +69,7 @@ import Testing
         #expect(!client.isConnected)
     }
 
-    @Test func itEndsAfterItsTimeOrWhenAnotherClientSaysSo() throws {
+    @Test func blockingCommandEndsOnTimeoutOrClientUnblock() throws {
         let (client, other) = try { try ($0, TestClient(beside: $0)) }(TestClient())
         client.service.answersAtOnce = false
         try client.send(request(["BLPOP", "q", "0.5"]))
@@ -88,7 +88,7 @@ import Testing
     }
 
     /// If the timeout expires while the pop is in flight, the client still gets the element.
-    @Test func whatIsBeingTakenWhenTheTimeEndsIsAnswered() throws {
+    @Test func popInFlightAtTimeoutStillReturnsItsElement() throws {
         let client = try TestClient()
         _ = try client.ask("RPUSH", "q", "job")
         client.service.answersAtOnce = false
@@ -101,7 +101,7 @@ import Testing
         #expect(try client.received() == "*2\r\n$1\r\nq\r\n$3\r\njob\r\n")
     }
 
-    @Test func anElementIsPutBackAlsoIfItsListIsLockedForLong() throws {
+    @Test func pushingElementBackIsRetriedWhileListIsLocked() throws {
         let (client, other) = try { try ($0, TestClient(beside: $0)) }(TestClient())
         _ = try other.ask("RPUSH", "q", "job")
         client.service.answersAtOnce = false
@@ -122,7 +122,7 @@ import Testing
         #expect(try other.ask("LLEN", "q") == ":1\r\n")
     }
 
-    @Test func whatWasTakenForAClientThatHasGoneIsPutBack() throws {
+    @Test func elementsPoppedForDisconnectedClientArePushedBack() throws {
         let (client, other) = try { try ($0, TestClient(beside: $0)) }(TestClient())
         _ = try other.ask("RPUSH", "q", "1", "2", "3")
         _ = try other.ask("ZADD", "z", "1.5", "a", "2", "b")

@@ -30,7 +30,7 @@ import Testing
         #expect(try client.ask("SET", "a", "2", "NX") == "_\r\n" && told(of: set))
     }
 
-    @Test(arguments: ["QUIT", "RESET", "CLIENT TRACKING OFF"]) func aClientThatStopsTrackingLeavesNoKeys(line: String) throws {
+    @Test(arguments: ["QUIT", "RESET", "CLIENT TRACKING OFF"]) func endingTrackingRemovesClientsTrackedKeys(line: String) throws {
         let client = try tracker()
         let other = try TestClient(beside: client)
         try other.send("CLIENT TRACKING ON\r\nMGET a b c\r\n")
@@ -41,7 +41,7 @@ import Testing
         #expect(try client.received() == invalidated("a"))
     }
 
-    @Test func aClosedClientDoesNotBeginToTrack() throws {
+    @Test func transactionDoesNotEnableTrackingForClosedClient() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send("MULTI\r\nSET a 1\r\nCLIENT TRACKING ON\r\nEXEC\r\n")
@@ -51,7 +51,7 @@ import Testing
         #expect(!client.service.reportsChanges)
     }
 
-    @Test func aKeyFindsItsPrefixAmongAsManyAsAClientMayHave() throws {
+    @Test func prefixMatchingWorksAtMaximumPrefixCount() throws {
         let client = try tracker("BCAST", "PREFIX", "z")
         try client.send(request(["CLIENT", "TRACKING", "ON", "BCAST"] + (1..<10_000).flatMap { ["PREFIX", "\($0):"] }))
         #expect(try client.received() == "+OK\r\n")
@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test func manyStaleShardsShareTheirInvalidations() throws {
+    @Test func repeatedFullInvalidationsAreCoalesced() throws {
         let client = try tracker("BCAST")
         for _ in 0..<100 { client.gateway.keysChanged(nil) }
         for _ in 0..<2 {
@@ -80,7 +80,7 @@ import Testing
         return client
     }
 
-    @Test func changesArePublishedOnceSomebodyAsksForThem() throws {
+    @Test func keyspaceEventsArePublishedOnlyWhenEnabled() throws {
         let client = try TestClient()
         let subscriber = try TestClient(beside: client)
         _ = try subscriber.ask("PSUBSCRIBE", "__key*")
@@ -99,7 +99,7 @@ import Testing
         #expect(!client.service.reportsChanges)
     }
 
-    @Test func aClientHearsOnceOfEachKeyThatItHasRead() throws {
+    @Test func trackedKeyIsInvalidatedOncePerRead() throws {
         let client = try tracker()
         #expect(client.service.reportsChanges)
         _ = try client.ask("MGET", "a", "b")
@@ -115,7 +115,7 @@ import Testing
     }
 
     /// The reply may have the old value. With an invalidation only before the reply, the client would cache that value forever.
-    @Test(arguments: [false, true]) func aChangeDuringTheReadIsToldAfterTheReply(isBroadcast: Bool) throws {
+    @Test(arguments: [false, true]) func changeDuringReadIsInvalidatedAgainAfterReply(isBroadcast: Bool) throws {
         let client = try isBroadcast ? tracker("BCAST") : tracker()
         client.service.answersAtOnce = false
         try client.send(request("GET", "a"))
@@ -136,7 +136,7 @@ import Testing
         #expect(try client.received() == "+OK\r\n" + invalidated("a"))
     }
 
-    @Test func aScriptTracksWhatItHasReadAndHidesItsOwnChanges() throws {
+    @Test func scriptReadsAreTrackedAndNoLoopHidesItsWrites() throws {
         let client = try tracker("NOLOOP")
         client.service.answersAtOnce = false
         let script = "redis.call('get', 'a') redis.call('get', 'b') redis.call('get', 'c') redis.call('set', 'c', 1) return 1"
@@ -164,7 +164,7 @@ import Testing
         #expect(try client.received().hasPrefix(">2\r\n$10\r\ninvalidate\r\n_\r\n-BUSY"))
     }
 
-    @Test func cachingConcernsOnlyTheNextCommand() throws {
+    @Test func clientCachingAffectsOnlyNextCommand() throws {
         let client = try tracker("OPTOUT")
         for words in [["CLIENT", "CACHING", "NO"], ["PING"], ["GET", "a"]] { try client.send(request(words)) }
         _ = try client.received()
@@ -172,7 +172,7 @@ import Testing
         #expect(try client.received() == invalidated("a"))
     }
 
-    @Test func keysMakeRoomWhereFewerAreRemembered() throws {
+    @Test func loweringTrackingTableLimitEvictsKeys() throws {
         let client = try tracker()
         _ = try client.ask("MGET", "a", "b", "c")
         #expect(try client.ask("CONFIG", "SET", "tracking-table-max-keys", "2").hasSuffix("+OK\r\n"))
@@ -183,7 +183,7 @@ import Testing
         #expect(try client.ask("INFO", "stats").contains("tracking_total_keys:4\r\n"))
     }
 
-    @Test func aClientChoosesWhatItHearsOf() throws {
+    @Test func prefixesAndOptInSelectTrackedKeys() throws {
         let broadcast = try tracker("BCAST", "PREFIX", "user:", "PREFIX", "job:")
         broadcast.gateway.keysChanged(change("user:1", .string("set")))
         broadcast.gateway.keysChanged(change("other", .string("set")))
@@ -202,7 +202,7 @@ import Testing
         #expect(try optIn.received() == invalidated("b"))
     }
 
-    @Test func anotherConnectionMayHearInstead() throws {
+    @Test func invalidationsCanBeRedirectedToAnotherConnection() throws {
         let listener = try TestClient()
         let client = try TestClient(beside: listener)
         _ = try listener.ask("SUBSCRIBE", "__redis__:invalidate")

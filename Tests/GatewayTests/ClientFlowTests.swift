@@ -12,7 +12,7 @@ import Testing
         return reason
     }
 
-    @Test func aCommandOfTheOtherKindWaitsForThoseInFlight() {
+    @Test func readWaitsForEarlierWritesInFlight() {
         var order = PipelineOrder()
         var begun = [
             order.tryBeginCommand(.mutation, sequence: 0), order.tryBeginCommand(.mutation, sequence: 1),
@@ -26,7 +26,7 @@ import Testing
         #expect(flow.reasonToPause(awaitsEarlierCommands: true, owedReplies: 0) == .awaitingEarlierCommands)
     }
 
-    @Test mutating func aTurnTakesSoManyRequestsAndNoMore() {
+    @Test mutating func clientPausesAfterMaximumRequestsPerBatch() {
         var pauses: [ClientFlowControl.PauseReason?] = []
         flow.beginRequestBatch()
         for _ in 0..<3 {
@@ -39,7 +39,7 @@ import Testing
         #expect(pauses == [nil, .tooManyUnansweredCommands])
     }
 
-    @Test mutating func whoIsRefusedEverythingWaitsAMoment() {
+    @Test mutating func clientIsThrottledWhenAllRepliesWereBusy() {
         flow.inputReceived()
         flow.countRequest()
         flow.countBusyReply()
@@ -50,7 +50,7 @@ import Testing
         #expect(flow.mayReadFromSocket(bufferedBytes: 0) { true })
     }
 
-    @Test mutating func theSharedRoomDecidesWhetherAClientWithHeldRepliesIsReadFrom() {
+    @Test mutating func sharedCapacityDecidesReadingDuringReplyBacklog() {
         flow.setPauseReason(.replyBacklog)
         #expect(flow.mayReadFromSocket(bufferedBytes: 1000) { true } && !flow.mayReadFromSocket(bufferedBytes: 0) { false })
         flow.setPauseReason(.tooManyUnansweredCommands)

@@ -43,27 +43,27 @@ struct ClientLimitTests {
         #expect(try TestClient(beside: tool).received() == Self.refusal)
     }
 
-    @Test func aReservedConnectionServesNoApplication() throws {
+    @Test func reservedConnectionRefusesDataCommands() throws {
         let surplus = try TestClient(beside: try onlyClient())
         #expect(try surplus.ask("GET", "key") == Self.refusal)
         #expect(!surplus.isConnected)
     }
 
-    @Test func aSilentClientLosesAReservedConnection() throws {
+    @Test func silentClientOnReservedConnectionTimesOut() throws {
         let surplus = try TestClient(beside: try onlyClient())
         surplus.channel.embeddedEventLoop.advanceTime(by: surplus.gateway.limits.reservedConnectionTimeout)
         #expect(try surplus.received() == Self.refusal)
         #expect(try TestClient(beside: surplus).ask("DECREE", "CONFIG") == "$0\r\n\r\n")
     }
 
-    @Test func aSilentClientMakesWayForATool() throws {
+    @Test func toolEvictsSilentClientFromReservedConnection() throws {
         let surplus = try TestClient(beside: try onlyClient())
         let tool = try TestClient(beside: surplus)
         #expect(try surplus.received() == Self.refusal)
         #expect(try tool.ask("CLIENT", "LIST").contains("id=1 "))
     }
 
-    @Test func aReservedConnectionTakesNoClientsPlace() throws {
+    @Test func reservedConnectionDoesNotCountTowardClientLimit() throws {
         let first = try onlyClient()
         let tool = try TestClient(beside: first)
         _ = try tool.ask("DECREE", "CONFIG")
@@ -83,7 +83,7 @@ struct ClientLimitTests {
     }
 
     @Test(arguments: [["SUBSCRIBE", "news"], ["BLPOP", "jobs", "0"], ["SET", "unanswered", "1"], ["MONITOR"], ["DECREE", "CONFIG"]])
-    func theTimeoutSparesThoseWhoWaitOrListen(words: [String]) throws {
+    func idleTimeoutSparesWaitingListeningAndToolClients(words: [String]) throws {
         var settings = ClusterSettings()
         settings.idleTimeoutSeconds = 1
         let spared = try TestClient(settings: settings)

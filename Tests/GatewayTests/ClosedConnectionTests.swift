@@ -13,7 +13,7 @@ import Testing
         leaving = try TestClient(beside: other)
     }
 
-    @Test func aPauseDoesNotKeepAClosedConnection() throws {
+    @Test func clientPauseDoesNotRetainClosedConnection() throws {
         weak var handler: ClientHandler?
         handler = try leaving.channel.pipeline.syncOperations.handler(type: ClientHandler.self)
         #expect(try other.ask("CLIENT", "PAUSE", "100") == "+OK\r\n")
@@ -24,7 +24,7 @@ import Testing
         other.channel.embeddedEventLoop.advanceTime(by: .milliseconds(100))
     }
 
-    @Test(arguments: [true, false]) func aTransactionMakesOnlyAnOpenConnectionAMonitor(staysOpen: Bool) throws {
+    @Test(arguments: [true, false]) func monitorInTransactionIsIgnoredIfConnectionClosed(staysOpen: Bool) throws {
         leaving.service.answersAtOnce = false
         try leaving.send(lines("MULTI;SET a 1;MONITOR;EXEC"))
         try #require(leaving.service.waitingCount == 1)

@@ -43,7 +43,7 @@ import Testing
         return lines.joined(separator: " ").replacing(/[0-9a-f]{40}/, with: "ID")
     }
 
-    @Test func theSettingDecidesHowANodeIntroducesItself() throws {
+    @Test func clusterModeSettingControlsInfoHelloAndClusterCommands() throws {
         let plain = try TestClient()
         for reply in try [plain.ask("CLUSTER", "SLOTS"), plain.ask("CLUSTER", "FAILOVER"), plain.ask("ASKING")] {
             #expect(reply == "-ERR This instance has cluster support disabled\r\n")
@@ -56,7 +56,7 @@ import Testing
     }
 
     @Test(arguments: [("123456789", 12739), ("", 0), ("a{123456789}{b}", 12739), ("foo", 12182), ("foo{}{bar}", 8363)])
-    func keysHaveTheSlotsOfRedis(key: String, slot: Int) throws { #expect(try ask("KEYSLOT", key) == ":\(slot)") }
+    func keySlotsMatchRedis(key: String, slot: Int) throws { #expect(try ask("KEYSLOT", key) == ":\(slot)") }
 
     @Test func thePrimaryHasAllSlotsAndTheOthersAreItsReplicas() throws {
         reach(2, 3)
@@ -74,7 +74,7 @@ import Testing
         #expect(try ask("SHARDS").hasPrefix("*1 *4 slots *2 :0 :16383 nodes *3 *14 id ID port :7001 ip h endpoint h role master"))
     }
 
-    @Test(arguments: [false, true]) func aNodeThatIsCutOffRedirectsTheHostsThatHaveAMap(hasMap: Bool) throws {
+    @Test(arguments: [false, true]) func isolatedNodeRedirectsOnlyHostsThatFetchedSlotMap(hasMap: Bool) throws {
         reach(2, 3)
         #expect(try ask("INFO").hasPrefix("cluster_state:ok"))
         if hasMap { _ = try ask("SLOTS") }
@@ -84,7 +84,7 @@ import Testing
         #expect(try TestClient(beside: client).ask("DBSIZE").hasPrefix(hasMap ? "-CLUSTERDOWN" : ":1"))
     }
 
-    @Test func aWriteAfterReadonlyMakesAClusterClientAskAgain() throws {
+    @Test func writeAfterReadonlyRedirectsClusterClient() throws {
         reach(2, 3)
         let (promoted, replica) = (try TestClient(beside: client), try TestClient(beside: client))
         _ = try [promoted.ask("READONLY"), replica.ask("READONLY")]
@@ -102,7 +102,7 @@ import Testing
         #expect(try promoted.ask("PUBSUB", "NUMSUB", "c").hasSuffix(":1\r\n"))
     }
 
-    @Test func aMapWaitsForTheSuccessorOfAPrimaryThatHasJustDied() throws {
+    @Test func clusterSlotsWaitsForSuccessorOfDeadPrimary() throws {
         let nodes = SentinelCluster(settings: cluster.settings)
         try nodes.connect(to: 1).ask("CLUSTER SLOTS")
         nodes.dead = [1]
@@ -113,7 +113,7 @@ import Testing
         #expect(try asking.received().contains(":16383 *4 h :7003"))
     }
 
-    @Test func thePrimaryIgnoresReadonlyAndAloneCountsSubscribers() throws {
+    @Test func onlyPrimaryIgnoresReadonlyAndCountsSubscribers() throws {
         reach(2, 3)
         let subscriber = try TestClient(beside: client)
         _ = try [subscriber.ask("SUBSCRIBE", "c"), client.ask("READONLY")]

@@ -390,7 +390,7 @@ private let exchanges: [Exchange] = [
 ]
 
 @Suite struct CollectionCommandTests {
-    @Test func anAboutLengthRemovesWholeHundreds() throws {
+    @Test func approximateStreamTrimRemovesWholeBlocksOfHundred() throws {
         let client = try TestClient()
         for id in 1...250 { _ = try client.ask("XADD", "x", "\(id)", "a", "b") }
         for (trimming, length) in [
@@ -409,13 +409,13 @@ private let exchanges: [Exchange] = [
         ("XREAD COUNT 1 STREAMS a b 0 0", "*2\r\n$1\r\na\r\n$1\r\nb\r\n"), ("EVAL x 1 a b", "*1\r\n$1\r\na\r\n"),
         ("XINFO STREAM a", "*1\r\n$1\r\na\r\n"), ("PING", "-ERR The command has no key arguments\r\n"),
         ("GET", "-ERR Invalid number of arguments specified for command\r\n"), ("NONE a", "-ERR Invalid command specified\r\n"),
-    ]) func theKeysOfACommandAreNamed(command: String, reply: String) throws {
+    ]) func commandGetKeysReturnsKeysOrError(command: String, reply: String) throws {
         let client = try TestClient()
         try client.send(request("COMMAND GETKEYS \(command)".split(separator: " ").map { Array($0.utf8) }))
         #expect(try client.received() == reply)
     }
 
-    @Test func aStreamIsDescribedWhole() throws {
+    @Test func xinfoStreamFullListsEntriesGroupsAndConsumers() throws {
         let client = try TestClient()
         for id in 1...3 { _ = try client.ask("XADD", "x", "\(id)-0", "a", "b") }
         _ = try client.ask("XGROUP", "CREATE", "x", "g", "0")
@@ -438,7 +438,7 @@ private let exchanges: [Exchange] = [
         #expect(try client.ask("XINFO", "STREAM", "x", "FULL", "1") == "-ERR syntax error\r\n")
     }
 
-    @Test(arguments: [2, 3]) func theAnswersAreRedis(version: Int) throws {
+    @Test(arguments: [2, 3]) func collectionCommandRepliesMatchRedis(version: Int) throws {
         let client = try TestClient()
         _ = try client.ask("HELLO", String(version))
         for exchange in exchanges {

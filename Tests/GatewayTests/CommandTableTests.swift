@@ -428,7 +428,7 @@ private let described = """
         return value.items
     }
 
-    @Test func everyCommandWithTooFewOrTooManyArgumentsIsRefusedByName() throws {
+    @Test func wrongArgumentCountErrorNamesEveryCommand() throws {
         let client = try TestClient()
         var checked = 0
         for row in try rows(client, "COMMAND") {
@@ -450,7 +450,7 @@ private let described = """
         #expect(client.service.requests.isEmpty, "nothing of it reaches the service")
     }
 
-    @Test func countListInfoAndDocsAgree() throws {
+    @Test func commandCountListInfoAndDocsAgree() throws {
         let client = try TestClient()
         let names = try rows(client, "COMMAND").map { $0.items[0].text }
         #expect(try client.ask("COMMAND", "COUNT") == ":\(names.count)\r\n")
@@ -496,7 +496,7 @@ private let described = """
         #expect(try client.ask("client|id").hasPrefix("-ERR unknown command 'client|id'"))
     }
 
-    @Test func theListCanBeFiltered() throws {
+    @Test func commandListCanBeFiltered() throws {
         let client = try TestClient()
         #expect(
             try rows(client, "COMMAND", "LIST", "FILTERBY", "PATTERN", "c*GET*").map(\.text) == [
@@ -511,7 +511,7 @@ private let described = """
         }
     }
 
-    @Test func everyContainerHasHelp() throws {
+    @Test func containerCommandsHaveHelpSubcommand() throws {
         let client = try TestClient()
         for name in ["CLIENT", "COMMAND", "CONFIG", "DECREE", "OBJECT"] {
             #expect(try rows(client, name, "HELP").count >= 3, "\(name)")

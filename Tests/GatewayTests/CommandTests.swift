@@ -143,7 +143,7 @@ private let exchanges: [Exchange] = [
 ]
 
 @Suite struct CommandTests {
-    @Test(arguments: [2, 3]) func everyCommandIsAnsweredAsItsVersionWants(version: Int) throws {
+    @Test(arguments: [2, 3]) func basicCommandsReplyCorrectlyInRESP2AndRESP3(version: Int) throws {
         let client = try TestClient()
         _ = try client.ask("HELLO", String(version))
         for exchange in exchanges {
@@ -153,7 +153,7 @@ private let exchanges: [Exchange] = [
         }
     }
 
-    @Test(arguments: [2, 3]) func everyCommandIsAnsweredTheSameWhenAllComeAtOnceAndAnswersComeBackwards(version: Int) throws {
+    @Test(arguments: [2, 3]) func pipelinedRepliesKeepOrderWhenServiceAnswersInReverse(version: Int) throws {
         let client = try TestClient()
         _ = try client.ask("HELLO", String(version))
         client.service.answersAtOnce = false
@@ -180,7 +180,7 @@ private let exchanges: [Exchange] = [
         #expect(try client.ask("CLIENT", "GETNAME") == "$3\r\nyou\r\n")
     }
 
-    @Test func resetTakesBackWhatTheConnectionSaid() throws {
+    @Test func resetClearsProtocolVersionNameAndReadonly() throws {
         let client = try TestClient()
         _ = try client.ask("HELLO", "3", "SETNAME", "me")
         _ = try client.ask("READONLY")
@@ -190,7 +190,7 @@ private let exchanges: [Exchange] = [
         #expect(client.service.requests == [.command(.query(.get(key: Array("a".utf8))))])
     }
 
-    @Test func aReadonlyConnectionAsksItsOwnDatacenter() throws {
+    @Test func readonlyConnectionReadsFromLocalReplica() throws {
         let client = try TestClient()
         let key = Array("a".utf8)
         for words in [
@@ -207,7 +207,7 @@ private let exchanges: [Exchange] = [
             ])
     }
 
-    @Test func quitIsAnsweredAfterAllBeforeItAndClosesTheConnection() throws {
+    @Test func quitRepliesAfterEarlierCommandsAndCloses() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send("GET a\r\nQUIT\r\nPING\r\n")
@@ -217,7 +217,7 @@ private let exchanges: [Exchange] = [
         #expect(!client.isConnected)
     }
 
-    @Test func failuresHaveTheirOwnCodes() throws {
+    @Test func serviceFailuresMapToErrorCodes() throws {
         let failures: [(ServiceReply, String)] = [
             (.failed(.noShardForKey("no shard owns a")), "-NOSHARD no shard owns a\r\n"),
             (.failed(.keysSpanShards("two shards")), "-CROSSSHARD two shards\r\n"),
@@ -240,7 +240,7 @@ private let exchanges: [Exchange] = [
         }
     }
 
-    @Test func operatorsAnswersKeepTheirForm() throws {
+    @Test func administrationRepliesHaveStableFormat() throws {
         let client = try TestClient()
         let replies: [(AdministrationReply, String)] = [
             (.snapshot(SnapshotOffer(slot: Slot(9), byteCount: 4096, fileHash: .max)), "*3\r\n:9\r\n:4096\r\n$16\r\nffffffffffffffff\r\n"),
@@ -259,7 +259,7 @@ private let exchanges: [Exchange] = [
         #expect(client.service.administered.last == .declareTableAuthoritative(shard: "shard1", node: "dc2"))
     }
 
-    @Test func keysGoesThroughAllPagesAndHasABound() throws {
+    @Test func keysCommandReadsAllPagesUpToItsLimit() throws {
         var limits = GatewayLimits()
         limits.keysCommandResultsMax = 2500
         let client = try TestClient(limits: limits)
@@ -270,7 +270,7 @@ private let exchanges: [Exchange] = [
         #expect(try client.ask("KEYS", "*") == "-ERR more than 2500 keys or 33554432 bytes: use SCAN\r\n")
     }
 
-    @Test func infoHasTheGatewaysSectionsAndTheServices() throws {
+    @Test func infoHasGatewayAndServiceSections() throws {
         let client = try TestClient()
         _ = try client.ask("PING")
         let text = try client.ask("INFO")

@@ -18,7 +18,7 @@ private func parsedWrite(_ words: [Bytes], in database: Database = .first) -> (a
         "ZRANGESTORE d z + (a BYLEX REV LIMIT 1 2", "BITFIELD k OVERFLOW SAT SET u8 0 1 OVERFLOW WRAP INCRBY u8 0 1",
     ]
 
-    @Test func theTextOfEveryWriteParsesAsThatWrite() throws {
+    @Test func everyWriteRoundTripsThroughItsCommandText() throws {
         var seen: Set<String> = []
         func check(_ words: [Bytes], in database: Database) throws {
             guard let write = parsedWrite(words, in: database), let again = write.redisCommand.requests.last else { return }
@@ -50,7 +50,7 @@ private func parsedWrite(_ words: [Bytes], in database: Database = .first) -> (a
         ("ZADD k 1 a", "ZINCRBY k 0.5 a", "ZADD k 1.5 a\nPERSIST k"), ("DEL k", "LPUSH k a b", "DEL k\nRPUSH k b a"),
         ("RPUSH k a", "LPUSH k b", ""), ("DEL k", "XADD k 1-1 f v", ""), ("HSET k f v", "HPEXPIREAT k 9 FIELDS 1 f", ""),
     ])
-    func anEffectAcrossShardsIsShownByItsResult(before: String, change: String, text: String) throws {
+    func crossShardEffectIsShownAsEquivalentCommands(before: String, change: String, text: String) throws {
         let context = OperationContext(slot: 1, now: 0, valueBytesMax: 100, isSecondLevel: false, rules: .newest, answerBytesMax: .max)
         let key = Bytes("k".utf8)
         var rows = MemoryRows()
@@ -67,13 +67,13 @@ private func parsedWrite(_ words: [Bytes], in database: Database = .first) -> (a
         #expect(parsedWrite(words)?.redisCommand.lines == #"RPUSH k ; "it's" "" "a \"b\"\\\n" "\x00\xff""#)
     }
 
-    @Test func aLongCommandIsCutAndMarked() {
+    @Test func longCommandTextIsTruncatedAndMarked() {
         let text = parsedWrite(wordsOf("SET k") + [Bytes(repeating: 0x61, count: 1 << 20)])?.redisCommand.lines
         #expect(text == "# cut: SET k " + String(repeating: "a", count: CommandText.bytesMax - 6))
     }
 
     @Test(arguments: ["FLUSHDB", "MOVE k 0", "COPY k l DB 2"])
-    func aCommandSelectsADatabaseThatItsKeysDoNotTell(line: String) throws {
+    func commandTextHasSelectIfKeysDoNotImplyDatabase(line: String) throws {
         let database = try #require(Database(3))
         #expect(parsedWrite(wordsOf(line), in: database)?.redisCommand.lines == "SELECT 3\n" + line)
     }

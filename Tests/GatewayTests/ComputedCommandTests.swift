@@ -38,12 +38,12 @@ import Testing
             "-ERR could not decode requested zset member\r\n"
         ),
     ])
-    func placesAnswerAsInRedis(script: String, reply: String) throws {
+    func geoCommandRepliesMatchRedis(script: String, reply: String) throws {
         #expect(try ScriptShard().evaluate(Self.sicily + script).reply == reply)
     }
 
     /// Searches across the date line and near the poles.
-    @Test func whatIsNearIsFoundEverywhere() throws {
+    @Test func geoSearchFindsNeighborsAcrossDateLineAndNearPoles() throws {
         for (longitude, latitude) in [(179.99, 10.0), (-179.99, -70.0), (0.0, 0.0), (90.0, 84.9), (-90.0, -84.9)] {
             let around = [(0.05, 0.0), (-0.05, 0.0), (0.0, 0.05), (0.0, -0.05)].enumerated().map { place, step in
                 let turned =
@@ -87,11 +87,11 @@ import Testing
         // A value that Redis wrote, in its sparse form.
         ("redis.call('SET', 'p', 'HYLL\\1\\0\\0\\0\\0\\0\\0\\0\\0\\0\\0\\128\\127\\255') return redis.call('PFCOUNT', 'p')", ":0\r\n"),
     ])
-    func estimatesAnswerAsInRedis(script: String, reply: String) throws {
+    func hyperLogLogRepliesMatchRedis(script: String, reply: String) throws {
         #expect(try ScriptShard().evaluate(script).reply == reply)
     }
 
-    @Test func aSearchWithWrongArgumentsDoesNotAbortItsTransaction() throws {
+    @Test func geoSearchWithBadArgumentsDoesNotAbortTransaction() throws {
         let client = try TestClient()
         _ = try client.ask("MULTI")
         #expect(try client.ask("GEOSEARCH", "a", "FROMMEMBER", "m", "BYRADIUS", "-1", "KM") == "+QUEUED\r\n")
@@ -100,7 +100,7 @@ import Testing
     }
 
     @Test(arguments: [["GEOSEARCH", "long"], ["GEOSEARCHSTORE", "long", "a"], ["GEOSEARCHSTORE", "a", "long"]])
-    func aSearchWithTooLongAKeyAbortsItsTransaction(words: [String]) throws {
+    func geoSearchWithTooLongKeyAbortsTransaction(words: [String]) throws {
         let client = try TestClient()
         let search = words.map { $0 == "long" ? String(repeating: "a", count: 4097) : $0 } + ["FROMMEMBER", "m", "BYRADIUS", "1", "KM"]
         _ = try client.ask("MULTI")
@@ -113,7 +113,7 @@ import Testing
     @Test(arguments: [
         (["GEOSEARCH", "a"], false, false), (["GEOSEARCH", "a"], true, true), (["GEOSEARCHSTORE", "a1", "a"], false, true),
     ])
-    func noSearchEntersTheLog(words: [String], isInTransaction: Bool, isProcedure: Bool) throws {
+    func geoSearchCommandNeverEntersTheLog(words: [String], isInTransaction: Bool, isProcedure: Bool) throws {
         let client = try TestClient()
         let search = words + ["FROMMEMBER", "m", "BYRADIUS", "1", "KM"]
         for words in isInTransaction ? [["MULTI"], search, ["SET", "a2", "1"], ["EXEC"]] : [search] { try client.send(request(words)) }
@@ -122,7 +122,7 @@ import Testing
     }
 
     /// On the table's thread a pipeline of wide searches would stall every client of the shard.
-    @Test(arguments: [512, 513]) func aWideSearchRunsAsAProcedure(memberCount: Int) throws {
+    @Test(arguments: [512, 513]) func geoSearchOverManyMembersRunsAsProcedure(memberCount: Int) throws {
         let client = try TestClient()
         _ = try client.ask("SELECT", "2")
         try client.send(request(["GEOADD", "a"] + (0..<memberCount).flatMap { ["10", "50", "m\($0)"] }))
@@ -133,20 +133,20 @@ import Testing
         #expect(procedures.allSatisfy { $0.database.number == 2 && $0.keys == [$0.database.stored(Array("a".utf8))] })
     }
 
-    @Test func aProcedureSearchesAnyNumberOfMembers() throws {
+    @Test func geoSearchInProcedureHasNoMemberLimit() throws {
         let fill = "for i = 1, 600 do redis.call('GEOADD', 'g', 10, 50, i) end "
         let search = "return #redis.call('GEOSEARCH', 'g', 'FROMLONLAT', 10, 50, 'BYRADIUS', 1, 'km')"
         #expect(try ScriptShard().evaluate(fill + search).reply == ":600\r\n")
     }
 
-    @Test(arguments: [["PFCOUNT"], ["PFMERGE", "a"]], [8, 9]) func aMergeOfManyKeysRunsAsAProcedure(words: [String], keyCount: Int) throws {
+    @Test(arguments: [["PFCOUNT"], ["PFMERGE", "a"]], [8, 9]) func hyperLogLogMergeOfManyKeysRunsAsProcedure(words: [String], keyCount: Int) throws {
         let client = try TestClient()
         try client.send(request(words + (0..<keyCount).map { "a\($0)" }))
         #expect(client.service.requests.map { if case .command(.mutation(.procedure)) = $0 { true } else { false } } == [keyCount > 8])
     }
 
     /// A dense HyperLogLog is updated in place.
-    @Test func addingToADenseHyperLogLogGivesWhatOneAdditionDoes() throws {
+    @Test func denseHyperLogLogIsSameWhetherAddedInOneOrTwoSteps() throws {
         let client = try TestClient()
         let elements = (0..<4000).map { "e\($0)" }
         for words in [["PFADD", "whole"] + elements, ["PFADD", "parts"] + elements[..<3000], ["PFADD", "parts"] + elements[3000...]] {
@@ -181,7 +181,7 @@ import Testing
     }
 
     /// A procedure has limits on its time and its effects. A transaction of 100,000 `PFADD`s would take seconds to apply.
-    @Test(arguments: [false, true]) func onlyAPFADDByItselfEntersTheLog(isInTransaction: Bool) throws {
+    @Test(arguments: [false, true]) func pfaddRunsAsProcedureOnlyInsideTransaction(isInTransaction: Bool) throws {
         let client = try TestClient()
         for words in isInTransaction ? [["MULTI"], ["PFADD", "a", "x"], ["EXEC"]] : [["PFADD", "a", "x"]] {
             try client.send(request(words))
@@ -189,7 +189,7 @@ import Testing
         #expect(client.service.requests.map { if case .command(.mutation(.procedure)) = $0 { true } else { false } } == [isInTransaction])
     }
 
-    @Test func elementsAboveTheLimitOfAWriteGoToTheLeader() throws {
+    @Test func pfaddAboveWriteSizeLimitRunsAsProcedure() throws {
         var limits = GatewayLimits()
         limits.commandBytesMax = 100
         let client = try TestClient(limits: limits)
@@ -197,7 +197,7 @@ import Testing
         #expect(client.service.requests.map { if case .command(.mutation(.procedure)) = $0 { true } else { false } } == [true])
     }
 
-    @Test func aCommandOfItsOwnBecomesAProcedure() throws {
+    @Test func pfmergeRunsAsProcedureAtOldFeatureLevel() throws {
         let client = try TestClient()
         // At this feature level, the group may lack the operation.
         client.service.knownLevel = 0

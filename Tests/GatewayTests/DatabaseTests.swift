@@ -27,7 +27,7 @@ import Testing
         ])
     }
 
-    @Test func keysGoToOtherDatabases() throws {
+    @Test func moveAndCopyTransferKeysBetweenDatabases() throws {
         try check([
             ("SET a 1", Self.ok), ("MOVE a 0", "-ERR source and destination objects are the same\r\n"), ("MOVE a 1", ":1\r\n"),
             ("MOVE a 1", ":0\r\n"), ("SET a 2", Self.ok), ("MOVE a 1", ":0\r\n"), ("COPY a a DB 1", ":0\r\n"),
@@ -36,7 +36,7 @@ import Testing
     }
 
     /// Replies show key names as the client wrote them, without the database's suffix.
-    @Test func collectionsKnowTheirDatabase() throws {
+    @Test func collectionCommandsUseSelectedDatabase() throws {
         try check([
             ("SELECT 3", Self.ok), ("RPUSH l 1 2 3", ":3\r\n"), ("LMPOP 2 none l LEFT", "*2\r\n$1\r\nl\r\n*1\r\n$1\r\n1\r\n"),
             ("ZADD z 1 m", ":1\r\n"),
@@ -56,7 +56,7 @@ import Testing
         ])
     }
 
-    @Test func changesNameTheDatabase() throws {
+    @Test func keyspaceEventsAndInvalidationsArePerDatabase() throws {
         let client = try TestClient()
         let subscriber = try TestClient(beside: client)
         _ = try subscriber.ask("SELECT", "5")
@@ -76,7 +76,7 @@ import Testing
         #expect(text.contains("__keyevent@4__:del\r\n$1\r\na\r\n"))
     }
 
-    @Test func theNodeSaysWhichDatabasesAreUsed() throws {
+    @Test func infoKeyspaceListsUsedDatabases() throws {
         let client = try TestClient()
         _ = try client.ask("SET", "a", "1")
         _ = try client.ask("SELECT", "7")

@@ -5,7 +5,7 @@ import NIOPosix
 import Testing
 
 @Suite struct DirectSenderTests {
-    @Test func noReplyOvertakesWhatTheChannelHolds() async throws {
+    @Test func directWriteDoesNotOvertakeChannelsQueuedBytes() async throws {
         var ends: [Int32] = [-1, -1]
         try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &ends) == 0)
         let client = ends[1]

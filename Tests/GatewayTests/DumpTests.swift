@@ -72,7 +72,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
         return Array(try client.receivedBytes().drop { $0 != UInt8(ascii: "\n") }.dropFirst().dropLast(2))
     }
 
-    @Test func whatRedisHasDumpedIsRestored() throws {
+    @Test func stringsDumpedByRedisAreRestored() throws {
         let client = try TestClient()
         for (payload, value) in dumped {
             #expect(try restore(client, "a", "0", bytes(hexadecimal: payload), "REPLACE") == "+OK\r\n")
@@ -113,7 +113,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
     }
 
     /// If another node's answer lacks numbers, the command fails and the process does not crash.
-    @Test func incompleteContentsAreNotDumped() throws {
+    @Test func dumpOfIncompletePeerAnswerReturnsNull() throws {
         let client = try TestClient()
         func isDumped(_ kind: Collection.Kind, _ numbers: [Int64?], _ items: [[UInt8]?]) throws -> Bool {
             client.service.replies = [.outcome(.items([.integer(Int64(kind.rawValue)), .integers(numbers), .values(items)]))]
@@ -126,7 +126,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
     }
 
     /// Any corrupted payload is either refused with an error, or gives a value that can be read.
-    @Test func damagedCollectionsAreRefused() throws {
+    @Test func corruptedCollectionPayloadsAreRefusedOrReadable() throws {
         let client = try TestClient()
         var generator = SplitMix64(seed: 7)
         for payload in dumpedCollections.map(\.payload) + [dumpedStream] {
@@ -143,7 +143,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
         }
     }
 
-    @Test(arguments: [0, 1, 63, 64, 16_383, 16_384, 100_000]) func aDumpComesBack(byteCount: Int) throws {
+    @Test(arguments: [0, 1, 63, 64, 16_383, 16_384, 100_000]) func stringRoundTripsThroughDumpAndRestore(byteCount: Int) throws {
         let client = try TestClient()
         let value = String(repeating: "v", count: byteCount)
         _ = try client.ask("SET", "a", value)
@@ -156,7 +156,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
         #expect(try client.ask("DUMP", "nothing") == "$-1\r\n")
     }
 
-    @Test func aChangedByteIsNoticed() throws {
+    @Test func restoreRefusesPayloadWithChangedByte() throws {
         let client = try TestClient()
         let payload = bytes(hexadecimal: dumped[0].payload)
         for index in payload.indices {
@@ -169,7 +169,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
     }
 
     /// From Redis 8.8: a stream with a released entry and a producer. From Valkey 9.1: a hash with a TTL.
-    @Test func todaysPayloadsAreTaken() throws {
+    @Test func payloadsOfRedis8AndValkey9AreRestored() throws {
         let client = try TestClient()
         let stream =
             "1b0110000000000000000100000000000000001d1d0000000a0001010001010181610200010201000100018162020401ff0101000100000001"
@@ -184,7 +184,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
     }
 
     /// Redis writes a checksum of 0 if checksums are off, so the payload before it can be anything.
-    @Test func whatNoRedisWritesIsRefused() throws {
+    @Test func restoreRefusesMalformedAndOversizedPayloads() throws {
         var settings = ClusterSettings()
         settings.valueBytesMax = 100
         let client = try TestClient(settings: settings)

@@ -112,7 +112,7 @@ private let exchanges: [Exchange] = [
 ]
 
 @Suite struct ExpiryCommandTests {
-    @Test(arguments: [2, 3]) func answersAreThoseOfRedis(version: Int) throws {
+    @Test(arguments: [2, 3]) func expiryAndTransactionRepliesMatchRedis(version: Int) throws {
         let client = try TestClient()
         _ = try client.ask("HELLO", String(version))
         for exchange in exchanges {
@@ -122,7 +122,7 @@ private let exchanges: [Exchange] = [
     }
 
     /// A client may pipeline the whole transaction, as redis-py does.
-    @Test func aTransactionWaitsForWhatItsWatchFinds() throws {
+    @Test func pipelinedTransactionWaitsForItsWatchResult() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send(request("SET", "a", "1") + request("WATCH", "a") + request("MULTI") + request("INCR", "a") + request("EXEC"))
@@ -133,7 +133,7 @@ private let exchanges: [Exchange] = [
         #expect(try client.received() == "+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n")
     }
 
-    @Test func aTransactionHasABound() throws {
+    @Test func transactionAboveSizeLimitIsAborted() throws {
         var limits = GatewayLimits()
         limits.commandBytesMax = 1000
         let client = try TestClient(limits: limits)

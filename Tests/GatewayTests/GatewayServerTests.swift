@@ -58,7 +58,7 @@ import Testing
         return counter.count.withLock { $0 }
     }
 
-    @Test func clientsAreServedOverSocketsAndAStopEnds() async throws {
+    @Test func serverRepliesInOrderOverTCPAndStopsListening() async throws {
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let bound = try await eventLoop.flatSubmit {
             let server = makeServer(on: eventLoop, port: 0)
@@ -129,7 +129,7 @@ import Testing
     }
 
     /// A client whose machine has failed sends nothing more. Without probes its connection would stay open for hours.
-    @Test(.timeLimit(.minutes(1))) func idleClientsAreProbedWithinAMinute() async throws {
+    @Test(.timeLimit(.minutes(1))) func idleClientsGetKeepaliveProbeWithinAMinute() async throws {
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let bound = try await eventLoop.flatSubmit {
             let server = makeServer(on: eventLoop, port: 0)

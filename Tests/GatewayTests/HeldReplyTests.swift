@@ -26,7 +26,7 @@ import Testing
         for _ in 0..<count { try client.send(request) }
     }
 
-    @Test func aPipelineIsTakenWholeBeforeItsFirstReplyIs() throws {
+    @Test func wholePipelineIsProcessedBeforeClientReadsAnyReply() throws {
         let client = try TestClient()
         let reads = try client.countReads()
         client.setWritable(false)
@@ -42,7 +42,7 @@ import Testing
         #expect(isWhole)
     }
 
-    @Test func requestsWaitWhereTooManyRepliesDoAndOthersAreServed() throws {
+    @Test func replyBacklogPausesOnlyTheSlowClient() throws {
         let slow = try TestClient(limits: Self.limits)
         let other = try TestClient(beside: slow)
         let reads = try slow.countReads()
@@ -66,7 +66,7 @@ import Testing
         #expect(try slow.ask("INFO", "clients").contains("waiting_request_bytes:0\r\nwaiting_reply_bytes:0\r\n"))
     }
 
-    @Test func requestsThatHaveWaitedAreTakenInTurns() throws {
+    @Test func pausedRequestsResumeInBatches() throws {
         var limits = GatewayLimits()
         limits.totalUnsentReplyBytesMax = 60_000
         limits.channelWriteBufferBytes = 1000
@@ -102,7 +102,7 @@ import Testing
         for client in clients { #expect(try client.receivedBytes().count == 100 * 100_011) }
     }
 
-    @Test func theBoundHoldsHoweverManyClientsComeOneAfterTheOther() throws {
+    @Test func unsentReplyLimitHoldsForAnyNumberOfClients() throws {
         var limits = Self.limits
         limits.totalUnsentReplyBytesMax = 3_000_000
         let first = try TestClient(limits: limits)
@@ -118,7 +118,7 @@ import Testing
         #expect(try first.ask("CLIENT", "LIST").contains(" omem=100"), "who holds the most can be seen")
     }
 
-    @Test func whoeverLeavesMakesRoomForTheNext() throws {
+    @Test func disconnectFreesReplyCapacityForOtherClients() throws {
         let first = try TestClient(limits: Self.limits)
         let second = try TestClient(beside: first)
         #expect(try first.ask("SET", "a", Self.value) == "+OK\r\n")
@@ -134,7 +134,7 @@ import Testing
         #expect(try second.receivedBytes().count == 90 * Self.reply.utf8.count)
     }
 
-    @Test func aClientThatStillSendsIsClosedOnlyWhereThereIsNoRoomForIt() throws {
+    @Test func nonReadingClientIsClosedOnlyWhenBuffersAreFull() throws {
         let first = try TestClient(limits: Self.limits)
         let second = try TestClient(beside: first)
         let loop = first.channel.embeddedEventLoop
@@ -154,7 +154,7 @@ import Testing
         #expect(first.gateway.counters.disconnectsForUnreadReplies == 1)
     }
 
-    @Test func aClientThatWasHeldBackOnceIsNotClosedLater() throws {
+    @Test func clientThatDrainedItsRepliesIsNotClosedLater() throws {
         let client = try TestClient(limits: Self.limits)
         #expect(try client.ask("SET", "a", Self.value) == "+OK\r\n")
         client.setWritable(false)

@@ -20,7 +20,7 @@ import Testing
         return try client.received()
     }
 
-    @Test func theRepliesAreThoseOfTheOtherWay() throws {
+    @Test func inlineReadsGiveSameRepliesAsRoutedReads() throws {
         _ = try client.ask("SET", "long", String(repeating: "v", count: 2000))
         let longKey = String(repeating: "k", count: 300)
         let lines =
@@ -31,7 +31,7 @@ import Testing
         #expect(try ask(lines) == atOnce && sentCount == 12)
     }
 
-    @Test func oneCheckServesTheReadsThatArrivedTogether() throws {
+    @Test func oneLeaseCheckCoversReadsThatArrivedTogether() throws {
         let before = client.service.leaseCheckCount
         _ = try ask("GET a;GET b;HGETALL h")
         #expect(client.service.leaseCheckCount == before + 1)
@@ -39,14 +39,14 @@ import Testing
         #expect(client.service.leaseCheckCount == before + 3)
     }
 
-    @Test func aRequestThatArrivesLaterIsNotCovered() throws {
+    @Test func leaseCheckDoesNotCoverLaterRequest() throws {
         try client.send("GET a\r\nGET ")
         client.service.hasLease = false
         try client.send("a\r\n")
         #expect(try client.received() == "$1\r\n1\r\n$1\r\n1\r\n" && sentCount == 1)
     }
 
-    @Test func rightsAndLimitsHold() throws {
+    @Test func inlineReadsRespectACLsTransactionsAndReplySkip() throws {
         client.gateway.setUsers(try Users(text: "user default on nopass ~a +@all -hgetall"))
         #expect(try ask("GET a;GET b") == "$1\r\n1\r\n-NOPERM No permissions to access a key\r\n")
         #expect(try ask("HGETALL a").hasPrefix("-NOPERM"))
@@ -62,12 +62,12 @@ import Testing
         #expect(try client.received() == "$1\r\n1\r\n")
     }
 
-    @Test func aTrackingClientTakesTheOtherWay() throws {
+    @Test func trackingClientDoesNotUseInlineReads() throws {
         _ = try ask("HELLO 3;CLIENT TRACKING ON;GET a")
         #expect(sentCount == 1)
     }
 
-    @Test func monitorsTheSlowLogAndTheStatisticsSeeIt() throws {
+    @Test func inlineReadsAppearInMonitorSlowLogAndStatistics() throws {
         let monitor = try TestClient(beside: client)
         _ = (try monitor.ask("MONITOR"), try client.ask("CONFIG", "SET", "slowlog-log-slower-than", "0"))
         _ = try ask("GET a;GET b;LLEN a")

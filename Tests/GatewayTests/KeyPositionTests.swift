@@ -70,7 +70,7 @@ import Testing
         return true
     }
 
-    @Test func everyCommandIsCheckedForTheKeysThatItUses() throws {
+    @Test func getKeysMatchesKeysThatEachCommandAccesses() throws {
         let hash = try loadedScript()
         let examples = Self.examples + ["evalsha \(hash) 2 a b c", "evalsha_ro \(hash) 2 a b c"]
         for name in bulks(try client.ask("COMMAND", "LIST")) where !Self.others.contains(name) {
@@ -131,7 +131,7 @@ import Testing
         ("GEORADIUSBYMEMBER a store 1 km STORE b STOREDIST store DESC", "store"), ("GEORADIUSBYMEMBER a store 1 km ASC", "a"),
         ("GEOSEARCHSTORE store a FROMMEMBER store BYRADIUS 1 km STOREDIST ASC", "store"),
     ])
-    func aStoredSearchNamesItsDestination(command: String, destination: String) throws {
+    func getKeysIncludesDestinationOfStoredGeoSearch(command: String, destination: String) throws {
         #expect(try checkedKeys(command.split(separator: " ").map(String.init)) == ["a", destination])
     }
 }

@@ -28,7 +28,7 @@ import Testing
         "HSCAN h ?", "HSCAN h ? NOVALUES COUNT 1", "SSCAN s ? MATCH m*", "ZSCAN z ? COUNT 7", "ZSCAN z ? COUNT 9223372036854775807",
         "MULTI;SET a 1;SSCAN s ?;EXEC",
     ])
-    func cursorsAreShortAndEachMemberComesOnce(lines: String) throws {
+    func cursorsFitFortyBitsAndReturnEachMemberOnce(lines: String) throws {
         var (cursor, seen) = (UInt64(0), [String]())
         for _ in names {
             let (next, found) = try page(lines, at: cursor)
@@ -39,13 +39,13 @@ import Testing
         #expect(cursor == 0 && seen.sorted() == names.sorted())
     }
 
-    @Test func aScanThatAnOlderNodeHasBegunGoesOnInItsForm() throws {
+    @Test func scanBegunByOlderNodeKeepsOldCursorFormat() throws {
         let ordered = names.sorted { hash($0) < hash($1) }
         let (next, found) = try page("SSCAN s ?", at: hash(ordered[9]) + 1)
         #expect(found == Array(ordered[10..<20]) && next == hash(ordered[19]) + 1)
     }
 
-    @Test func aBucketThatFillsAPageIsPassed() throws {
+    @Test func scanAdvancesWhenOneHashBucketFillsPage() throws {
         client.service.replies = [.outcome(.page(next: hash("m1") + 1, keys: [Array("m1".utf8)]))]
         let (next, found) = try page("SSCAN s ?", at: hash("m1") >> 24)
         #expect(found == ["m1"] && next == hash("m1") + 1)

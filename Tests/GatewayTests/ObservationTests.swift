@@ -2,7 +2,7 @@ import Testing
 
 @Suite("What a node tells of its clients' commands")
 struct ObservationTests {
-    @Test func aMonitorIsShownCommandsAndNoPasswords() throws {
+    @Test func monitorShowsCommandsAndRedactsPasswords() throws {
         let client = try TestClient()
         let monitor = try TestClient(beside: client)
         #expect(try monitor.ask("MONITOR") == "+OK\r\n")
@@ -18,7 +18,7 @@ struct ObservationTests {
         #expect(try monitor.received().isEmpty)
     }
 
-    @Test func errorsAreCounted() throws {
+    @Test func infoCountsErrorReplies() throws {
         let client = try TestClient()
         _ = try client.ask("SET", "a", "text")
         _ = try client.ask("LPUSH", "a", "1")
@@ -28,7 +28,7 @@ struct ObservationTests {
         #expect(info.contains("total_error_replies:2\r\n") && info.contains("rejected_calls=0,failed_calls=1\r\n"))
     }
 
-    @Test func commandsAndKeysAreCounted() throws {
+    @Test func infoCountsCommandsAndKeys() throws {
         let client = try TestClient()
         _ = try client.ask("SET", "a", "1")
         _ = try client.ask("SET", "b", "1")

@@ -13,7 +13,7 @@ import Testing
     private static let replies =
         "+OK\r\n$1\r\n1\r\n+PONG\r\n$4\r\na bA\r\n+OK\r\n$0\r\n\r\n+OK\r\n$2\r\n\r\n\r\n*2\r\n$1\r\n1\r\n$0\r\n\r\n+OK\r\n"
 
-    @Test func aPipelineCutAnywhereGetsTheSameReplies() throws {
+    @Test func pipelineSplitAtAnyByteGetsSameReplies() throws {
         for cut in 0...Self.pipeline.count {
             let client = try TestClient()
             try client.send(Self.pipeline[..<cut])
@@ -66,7 +66,7 @@ import Testing
             "*2\r\n$40000000\r\n" + String(repeating: "a", count: 40_000_000) + "\r\n$40000000\r\n", "request of more than 68157440 bytes"),
     ]
 
-    @Test(arguments: garbage) func garbageGetsRedissErrorAndIsClosed(garbage: Garbage) throws {
+    @Test(arguments: garbage) func malformedRequestGetsProtocolErrorAndDisconnect(garbage: Garbage) throws {
         let client = try TestClient()
         try client.send("PING\r\n" + garbage.bytes)
         #expect(try client.received() == "+PONG\r\n-ERR Protocol error: \(garbage.error)\r\n")
@@ -74,13 +74,13 @@ import Testing
         #expect(client.gateway.counters.protocolErrors == 1)
     }
 
-    @Test func negativeAndEmptyArraysAreNothing() throws {
+    @Test func negativeAndEmptyArraysAreIgnored() throws {
         let client = try TestClient()
         try client.send("*-1\r\n*0\r\n\r\n   \r\nPING\r\n")
         #expect(try client.received() == "+PONG\r\n")
     }
 
-    @Test func aLongKeyOrValueIsRefusedAndTheConnectionGoesOn() throws {
+    @Test func oversizedKeyOrValueIsRefusedWithoutDisconnect() throws {
         let client = try TestClient()
         let key = String(repeating: "k", count: 4096)
         let value = String(repeating: "v", count: 16 << 20)
@@ -91,7 +91,7 @@ import Testing
         #expect(try client.ask("PING") == "+PONG\r\n")
     }
 
-    @Test func aWriteThatNoMessageCouldCarryIsRefusedAndTheConnectionGoesOn() throws {
+    @Test func oversizedWriteIsRefusedWithoutDisconnect() throws {
         var limits = GatewayLimits()
         limits.commandBytesMax = 100
         let client = try TestClient(limits: limits)
@@ -103,7 +103,7 @@ import Testing
         #expect(try client.ask("GET", "b") == "$-1\r\n")
     }
 
-    @Test func aReadThatNoMessageCouldCarryIsRefusedAndTheConnectionGoesOn() throws {
+    @Test func oversizedReadIsRefusedWithoutDisconnect() throws {
         var limits = GatewayLimits()
         limits.commandBytesMax = 100
         let client = try TestClient(limits: limits)
@@ -116,7 +116,7 @@ import Testing
         #expect(try client.ask("GET", "b") == "$-1\r\n")
     }
 
-    @Test func unfinishedRequestsOfAllClientsHaveABound() throws {
+    @Test func incompleteRequestBytesAreLimitedAcrossClients() throws {
         var limits = GatewayLimits()
         limits.incompleteRequestBytesMax = 300_000
         let first = try TestClient(limits: limits)
@@ -131,7 +131,7 @@ import Testing
         #expect(try first.receivedBytes().count == 1_000_012)
     }
 
-    @Test func aBrowserIsHungUpOn() throws {
+    @Test func httpRequestClosesConnection() throws {
         let client = try TestClient()
         try client.send("POST / HTTP/1.1\r\nHost: a\r\n\r\nSET a 1\r\n")
         #expect(try client.received() == "")

@@ -41,7 +41,7 @@ import Testing
         ("GET a;SET a 1", ["read"]), ("SET a 1;DBSIZE", ["write"]), ("SET a 1;PFCOUNT a", ["write", "amongCommands"]),
         ("READONLY;SET a 1;GET a", ["write"]),
     ])
-    func whatIsSentBeforeAnyAnswer(pipeline: String, expected: [String]) throws {
+    func pipelineSendsExpectedRequestsBeforeFirstReply(pipeline: String, expected: [String]) throws {
         try client.send(lines(pipeline))
         #expect(sent == expected)
     }
@@ -50,7 +50,7 @@ import Testing
         ("MGET a b", "GET a"), ("GET a", "MGET a b"), ("MGET a b", "MULTI;GET a;EXEC"), ("RENAME a b", "MSET a2 1 b2 1"),
         ("DBSIZE", "GET a"), ("KEYS *", "GET a"),
     ])
-    func aCommandAcrossShardsNeitherOvertakesNorIsOvertaken(first: String, second: String) throws {
+    func crossShardCommandKeepsItsOrderInPipeline(first: String, second: String) throws {
         (client.service.shardCount, client.service.hasShardForEachLetter) = (2, true)
         try client.send(lines(first))
         try client.send(lines(second))
@@ -60,7 +60,7 @@ import Testing
         #expect(sent.count == 2)
     }
 
-    @Test func readsOfOneShardDoNotWaitForEachOtherAfterOneAcrossShards() throws {
+    @Test func singleShardReadsOverlapAgainAfterCrossShardRead() throws {
         (client.service.shardCount, client.service.hasShardForEachLetter) = (2, true)
         for line in ["MGET a b", "GET a"] { try client.send(lines(line)) }
         client.service.answer()
@@ -69,7 +69,7 @@ import Testing
         #expect(sent.count == 3)
     }
 
-    @Test func aHeldWriteAcrossShardsOutlivesItsConnection() throws {
+    @Test func heldCrossShardWriteIsSentAfterDisconnect() throws {
         (client.service.shardCount, client.service.hasShardForEachLetter) = (2, true)
         for _ in 0..<2 { try client.send(lines("MSET a 1 b 1")) }
         client.channel.close(promise: nil)
@@ -78,14 +78,14 @@ import Testing
         #expect(sent == ["write", "write"])
     }
 
-    @Test func eachReadGetsItsOwnAnswer() throws {
+    @Test func batchedLoggedReadsEachGetTheirOwnReply() throws {
         try client.send(lines("SET a 1") + lines("GET a;STRLEN b", times: 5) + lines("SET a 2;GET a"))
         #expect(sent == ["write", "8 logged", "2 logged", "write", "1 logged"])
         client.service.answerAllBackwards()
         #expect(try client.received() == lines("+OK") + lines("$1;1;:0", times: 5) + lines("+OK;$1;2"))
     }
 
-    @Test func manyReadsAtTheEndWaitForTheWritesAndNeedNoEntry() throws {
+    @Test func manyTrailingReadsWaitForWritesAndBypassLog() throws {
         try client.send(lines("SET a 1") + lines("GET a", times: 9))
         #expect(sent == ["write"])
         client.service.answer()
@@ -94,7 +94,7 @@ import Testing
         #expect(sent == ["write"] + Array(repeating: "read", count: 9), "a later write waits for them")
     }
 
-    @Test func aLoggedReadTakesNoFurtherReadIntoTheLog() throws {
+    @Test func readAfterLoggedReadWaitsAndBypassesLog() throws {
         try client.send(lines("SET a 1;GET a"))
         client.service.answer()
         try client.send(lines("GET a"))
@@ -104,7 +104,7 @@ import Testing
         #expect(sent == ["write", "1 logged", "read"])
     }
 
-    @Test func aWriteWaitsForScriptsThatHaveGoneTheirOwnWay() throws {
+    @Test func writeWaitsForScriptsBeingTriedAsReads() throws {
         try client.send(lines("EVAL x 1 a"))
         try client.send(lines("EVAL x 1 a;SET a 1"))
         #expect(sent == ["tried", "tried"])
@@ -117,7 +117,7 @@ import Testing
         return try client.received()
     }
 
-    @Test(arguments: [true, false]) func aScriptThatWritesTakesTheLaterOnesIntoTheLog(isLaterAnsweredFirst: Bool) throws {
+    @Test(arguments: [true, false]) func scriptThatWritesSendsLaterScriptsThroughLog(isLaterAnsweredFirst: Bool) throws {
         try client.send(lines("EVAL x 1 a", times: 3))
         #expect(try answer(with: 1) == ":1\r\n")
         if isLaterAnsweredFirst { try answer(1, with: 0) }
@@ -128,7 +128,7 @@ import Testing
         #expect(try answer(with: 2) + answer(with: 3) == lines(":2;:3"))
     }
 
-    @Test func aScriptThatTurnsOutToWriteOutlivesItsConnection() throws {
+    @Test func scriptFoundToWriteIsSentAfterDisconnect() throws {
         try client.send(lines("EVAL x 1 a"))
         client.channel.close(promise: nil)
         client.channel.embeddedEventLoop.run()
@@ -143,7 +143,7 @@ import Testing
         try answer(with: 1, isRead: false)
     }
 
-    @Test func aWriterIsTriedAgainAfterEightReads() throws {
+    @Test func writingScriptIsTriedAsReadAfterEightReadOnlyRuns() throws {
         try teachWriter()
         for _ in 0..<9 {
             try client.send(lines("EVAL w 1 a"))
@@ -152,7 +152,7 @@ import Testing
         #expect(Array(sent.dropFirst(2)) == Array(repeating: "amongProcedures", count: 8) + ["tried"])
     }
 
-    @Test func readingScriptsEnterTheLogOnlyBesideAWriter() throws {
+    @Test func readOnlyScriptsEnterLogOnlyWhenPipelinedWithWriter() throws {
         try teachWriter()
         try client.send(lines("EVAL r 1 a"))
         try client.send(lines("EVAL w 1 a;EVAL r 1 a"))
@@ -165,7 +165,7 @@ import Testing
     }
 
     @Test(arguments: [(2, 2, "script"), (2, 2000, "amongProcedures"), (0, 2000, "script")] as [(UInt16, Int, String)])
-    func aTransactionThatIsTooLargeWithItsSourcesWaitsForTheLevel(level: UInt16, count: Int, expected: String) throws {
+    func transactionTooLargeForOldScriptFormatWaitsForLevelThree(level: UInt16, count: Int, expected: String) throws {
         client.service.knownLevel = level
         let source = Array(repeating: UInt8(ascii: " "), count: 20_000)
         client.gateway.handleBroadcast(.script(source))
@@ -175,7 +175,7 @@ import Testing
     }
 
     @Test(arguments: [(UInt16(4), ["write"]), (UInt16(5), ["write", "1 logged"])])
-    func atAWitnessAReadJoinsTheWritesFromTheFifthLevelOn(level: UInt16, expected: [String]) throws {
+    func witnessSendsPipelinedReadThroughLogFromLevelFive(level: UInt16, expected: [String]) throws {
         client.service.isWitness = true
         client.service.knownLevel = level
         try client.send(lines("SET a 1;GET a"))
@@ -183,7 +183,7 @@ import Testing
     }
 
     @Test(arguments: [("HGET a f", 2), ("TTL a", 2), ("HGETALL a", 2), ("MULTI;HGETALL a;EXEC", 2), ("SRANDMEMBER a -99999", 1)])
-    func atAWitnessAReadEntersTheLogUnlessItIsKnownToBeLong(read: String, expected: Int) throws {
+    func witnessSendsReadThroughLogUnlessKnownToBeSlow(read: String, expected: Int) throws {
         client.service.isWitness = true
         client.service.knownLevel = 5
         try TestClient(beside: client).send(lines("SET b 1;" + read))
@@ -194,7 +194,7 @@ import Testing
     }
 
     @Test(arguments: [(1, 9), (100_000, 1)])
-    func atAWitnessAPipelineEarnsLoggedReadsBySmallReplies(byteCount: Int, expected: Int) throws {
+    func witnessAllowsMoreLoggedReadsAfterSmallReplies(byteCount: Int, expected: Int) throws {
         client.service.isWitness = true
         client.service.knownLevel = 5
         try client.send(lines("SET a 1;GET a", times: 30))
@@ -208,7 +208,7 @@ import Testing
         #expect(sent.count { $0 == "1 logged" } == expected)
     }
 
-    @Test func atAWitnessAnotherCommandHasToShowItsRepliesFirst() throws {
+    @Test func witnessLogsNoReadOfCommandWithUnknownReplySize() throws {
         client.service.isWitness = true
         try client.send(lines("GET a", times: 10) + lines("SET a 1;GET a;SET a 1;LRANGE l 0 -1;SET a 1"))
         client.service.answerAllBackwards()
@@ -216,7 +216,7 @@ import Testing
         #expect(Array(sent.dropFirst(10)) == ["write", "1 logged", "write"])
     }
 
-    @Test func fewReadsEnterTheLogWhileTheirRepliesMayBeLarge() throws {
+    @Test func loggedReadsAreLimitedWhileRepliesMayBeLarge() throws {
         client.service.answersAtOnce = true
         try client.send(lines("SET a 1", times: 100))
         client.service.answersAtOnce = false
@@ -224,7 +224,7 @@ import Testing
         #expect(sent.count { $0 == "1 logged" } == 32)
     }
 
-    @Test func aReadWhoseAnswerIsLostIsNotInDoubt() throws {
+    @Test func loggedReadWithLostAnswerIsUnavailableNotIndeterminate() throws {
         try client.send(lines("SET a 1;GET a"))
         client.service.answer()
         client.service.replies = [.failed(.indeterminate("lost"))]
@@ -232,7 +232,7 @@ import Testing
         #expect(try client.received().hasPrefix("+OK\r\n-UNAVAILABLE "))
     }
 
-    @Test func aReadAtOnceOvertakesNoEarlierCommand() throws {
+    @Test func inlineReadDoesNotOvertakeEarlierCommand() throws {
         try client.send(lines("GET a"))
         client.service.hasLease = true
         try client.send(lines("GET a"))

@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct PipelineTests {
     /// This is the behavior below feature level 3.
-    @Test func neighboursOfAKindGoTogetherAndAChangeOfKindWaits() throws {
+    @Test func pipelineWaitsWhenSwitchingBetweenReadsAndWrites() throws {
         let client = try TestClient()
         let service = client.service
         (service.answersAtOnce, service.knownLevel) = (false, 2)
@@ -42,7 +42,7 @@ import Testing
         #expect(try client.received() == expected)
     }
 
-    @Test func aPipelinesRepliesLeaveInOneWrite() throws {
+    @Test func pipelineRepliesAreFlushedInOneWrite() throws {
         let client = try TestClient()
         try client.send((0..<50).flatMap { request("SET", "k\($0)", "v") })
         let first = try client.channel.readOutbound(as: ByteBuffer.self)
@@ -55,7 +55,7 @@ import Testing
         #expect(try client.channel.readOutbound(as: ByteBuffer.self)?.readableBytes == 250, "one tick's answers as well")
     }
 
-    @Test func outstandingCommandsHaveABoundAndTheRestIsTakenLater() throws {
+    @Test func inFlightCommandsAreLimitedAndTheRestRunLater() throws {
         var limits = GatewayLimits()
         limits.inFlightCommandsPerClientMax = 10
         let client = try TestClient(limits: limits)
@@ -73,7 +73,7 @@ import Testing
         #expect(try client.received() == String(repeating: "+OK\r\n", count: 25))
     }
 
-    @Test func largeRepliesNarrowTheWindowAndNoReplyIsLost() throws {
+    @Test func largeRepliesReduceInFlightCommandsAndNoneIsLost() throws {
         var limits = GatewayLimits()
         limits.totalUnsentReplyBytesMax = 8 << 20
         let client = try TestClient(limits: limits)
@@ -91,7 +91,7 @@ import Testing
         #expect(received == 30 * ((1 << 20) + 12))
     }
 
-    @Test func aQueryWhoseReplyDoesNotFitIsToldSo() throws {
+    @Test func readWithOversizedReplyGetsError() throws {
         var limits = GatewayLimits()
         limits.totalUnsentReplyBytesMax = 1 << 20
         let client = try TestClient(limits: limits)
@@ -102,7 +102,7 @@ import Testing
 }
 
 @Suite struct BackpressureTests {
-    @Test func aClientIsNotReadFromWhileMuchWaitsBehindACommand() throws {
+    @Test func socketReadsPauseWhileMuchInputIsBuffered() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         let reads = try client.countReads()
@@ -117,7 +117,7 @@ import Testing
         #expect(reads.count == 2)
     }
 
-    @Test func aClientThatIsRefusedIsReadFromAMomentLater() throws {
+    @Test func socketReadsBackOffAfterOnlyBusyReplies() throws {
         let client = try TestClient()
         let reads = try client.countReads()
         client.service.replies = [.failed(.busy("full")), .failed(.busy("full"))]
@@ -129,7 +129,7 @@ import Testing
         #expect(reads.count == 1, "and asked for again, once")
     }
 
-    @Test func aClientOfWhichSomethingIsTakenIsReadFromAtOnce() throws {
+    @Test func socketReadsContinueIfAnyCommandWasAccepted() throws {
         let client = try TestClient()
         let reads = try client.countReads()
         client.service.replies = [.failed(.busy("full"))]
@@ -139,7 +139,7 @@ import Testing
         #expect(reads.count == 1)
     }
 
-    @Test func aClientThatTakesNothingForAMinuteIsClosed() throws {
+    @Test func clientThatReadsNothingForAMinuteIsClosed() throws {
         let client = try TestClient()
         client.setWritable(false)
         client.channel.embeddedEventLoop.advanceTime(by: .seconds(59))
@@ -185,7 +185,7 @@ import Testing
         return settings
     }
 
-    @Test func aClientThatLeavesIsForgottenAndLateAnswersAreDropped() throws {
+    @Test func closedClientIsRemovedAndLateRepliesAreDropped() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send("GET a\r\nKEYS *\r\n")
@@ -195,7 +195,7 @@ import Testing
         #expect(client.service.waitingCount == 0)
     }
 
-    @Test func aClientThatSendsNoMoreStillGetsItsReplies() throws {
+    @Test func halfClosedClientStillGetsItsReplies() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send("SET a 1\r\nGET a\r\n")
@@ -208,7 +208,7 @@ import Testing
         #expect(!client.isConnected)
     }
 
-    @Test func oneClientTooManyIsToldSo() throws {
+    @Test func clientAboveLimitGetsErrorAndIsClosed() throws {
         var limits = GatewayLimits()
         limits.clientsMax = 1
         limits.reservedConnectionsMax = 0
@@ -221,7 +221,7 @@ import Testing
         #expect(try TestClient(beside: first).ask("PING") == "+PONG\r\n")
     }
 
-    @Test(arguments: [nil, true, false] as [Bool?]) func aStopWaitsOnlyForABlockedClientsPop(findsElement: Bool?) throws {
+    @Test(arguments: [nil, true, false] as [Bool?]) func stopWaitsForBlockedClientOnlyIfItsPopIsInFlight(findsElement: Bool?) throws {
         let client = try TestClient()
         if findsElement == true { _ = try client.ask("RPUSH", "q", "x") }
         client.service.answersAtOnce = false
@@ -239,7 +239,7 @@ import Testing
         #expect(!client.isConnected && isStopped)
     }
 
-    @Test func aStopLetsOutstandingRepliesGoOutAndTakesNothingNew() throws {
+    @Test func stopSendsPendingRepliesAndStartsNoNewCommand() throws {
         let client = try TestClient()
         let idle = try TestClient(beside: client)
         client.service.answersAtOnce = false
@@ -255,7 +255,7 @@ import Testing
         #expect(client.service.requests.count == 1, "the query behind it was not handed over")
     }
 
-    @Test func aStopDoesNotWaitForever() throws {
+    @Test func stopClosesClientsAfterTimeout() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send("SET a 1\r\n")

@@ -13,14 +13,14 @@ import Testing
             keys: [], position: .amongProcedures)
     }
 
-    @Test func aProcedureFollowsTheSelectOfItsTransactionAndNotThatOfAScript() throws {
+    @Test func selectInTransactionPersistsButSelectInScriptDoesNot() throws {
         let shard = try ScriptShard()
         let lines = ["EXISTS a", "SELECT 1", "EVAL redis.call('SELECT',0) 0", "EXISTS a"]
         #expect(try shard.reply(try shard.run(procedure(lines))) == "*4\r\n:1\r\n+OK\r\n$-1\r\n:0\r\n")
     }
 
     @Test(arguments: [("select 1", true), ("SELECT 0", false), ("DELEX a IFNE 1", true), ("DELEX a IFEQ 1", false), ("DIGEST a", true)])
-    func anOlderLeaderGetsNoProcedureThatItWouldRunInPart(line: String, isNew: Bool) throws {
+    func procedureWithNewerCommandRequiresFeatureLevelFour(line: String, isNew: Bool) throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send("MULTI\r\n\(line)\r\nEVAL return(1) 0\r\nEXEC\r\n")
@@ -28,14 +28,14 @@ import Testing
         #expect(levels.map { $0 == 4 } == [isNew])
     }
 
-    @Test func requestsAfterASubscriptionHappenToo() throws {
+    @Test func transactionRunsCommandsQueuedAfterSubscribe() throws {
         let client = try TestClient()
         try client.send("MULTI\r\nSUBSCRIBE c\r\nSELECT 1\r\nSET a 1\r\nEXEC\r\nUNSUBSCRIBE\r\n")
         #expect(try !client.received().contains("-ERR"))
         #expect(try client.ask("GET", "a") == "$1\r\n1\r\n")
     }
 
-    @Test func rightsAreCheckedInTheSelectedDatabase() throws {
+    @Test func transactionPermissionsAreCheckedInSelectedDatabase() throws {
         let client = try TestClient()
         client.gateway.setUsers(try Users(text: "user default on nopass +multi +exec +select (~a db=0 +@all) (~b db=1 +@all)"))
         for (key, reply) in [("a", "-EXECABORT"), ("b", "*3\r\n")] {
@@ -45,7 +45,7 @@ import Testing
         }
     }
 
-    @Test func aKeyIsWatchedOnceAndFromTheFirstTime() throws {
+    @Test func repeatedWatchCountsOnceAndKeepsFirstVersion() throws {
         let client = try TestClient()
         _ = try (client.ask("WATCH", "a", "a"), client.ask("SET", "a", "1"), client.ask("WATCH", "a"))
         #expect(try client.ask("CLIENT", "INFO").contains(" watch=1"))

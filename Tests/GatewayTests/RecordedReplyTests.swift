@@ -37,11 +37,11 @@ import Testing
             """)
     }
 
-    @Test func aLimitMayFollowThePolicy() throws {
+    @Test func streamTrimAcceptsLimitAfterDeletionPolicy() throws {
         try expect("XADD s MAXLEN ~ 5 ACKED LIMIT 10 1 a b => $3 1-0\nXTRIM s MAXLEN ~ 5 DELREF LIMIT 10 => :0")
     }
 
-    @Test func entriesAreDeletedWithRegardToGroups() throws {
+    @Test func xdelexAndXackdelRespectConsumerGroups() throws {
         try expect(
             """
             XDELEX s IDS 1 1 => *1 :-1
@@ -69,7 +69,7 @@ import Testing
             """)
     }
 
-    @Test func trimmingHasRegardToGroups() throws {
+    @Test func streamTrimRespectsConsumerGroups() throws {
         try expect(
             """
             XGROUP CREATE s g 0 MKSTREAM => +OK
@@ -93,7 +93,7 @@ import Testing
             """)
     }
 
-    @Test func aMissingGroupIsNamed() throws {
+    @Test func missingConsumerGroupGivesNoGroupError() throws {
         try expect(
             """
             SELECT 1 => +OK
@@ -108,7 +108,7 @@ import Testing
             """)
     }
 
-    @Test func wrongArgumentsFailOnlyTheirCommandOfATransaction() throws {
+    @Test func badArgumentsInTransactionFailOnlyThatCommand() throws {
         try expect(
             """
             MULTI => +OK
@@ -119,7 +119,7 @@ import Testing
             """)
     }
 
-    @Test func anUnsortedSearchHasTheOrderOfRedis() throws {
+    @Test func unsortedGeoSearchOrderMatchesRedis() throws {
         try expect(
             """
             GEOADD g 45 65 a -135 85.05 b => :2
@@ -129,7 +129,7 @@ import Testing
             """)
     }
 
-    @Test func aWeightedZeroKeepsItsSign() throws {
+    @Test func zunionWithNegativeWeightGivesNegativeZero() throws {
         try expect(
             """
             ZADD z 0 a => :1

@@ -4,7 +4,7 @@ import Testing
 
 /// A new node assumes that replies are as large as the largest value. That must not limit pipelines with small replies.
 @Suite struct ReplyEstimateTests {
-    @Test func blockedClientsLeaveRoomForAPipeline() throws {
+    @Test func blockedClientsDoNotUseUpPipelineCapacity() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         let workers = try (0..<200).map { _ in try TestClient(beside: client) }
@@ -15,7 +15,7 @@ import Testing
         withExtendedLifetime(workers) {}
     }
 
-    @Test func aLongPipelineOfScriptsGoesToTheLeaderInParts() throws {
+    @Test func longScriptPipelineIsSentToLeaderInBatches() throws {
         let client = try TestClient()
         try client.send(String(repeating: "GET a\r\n", count: 200))
         client.service.answersAtOnce = false
@@ -23,7 +23,7 @@ import Testing
         #expect(client.service.waitingCount == 96)
     }
 
-    @Test func smallRepliesOfTransactionsLetMoreBeUnderWay() throws {
+    @Test func smallTransactionRepliesAllowMoreInFlight() throws {
         let client = try TestClient()
         let transactions = String(repeating: "MULTI\r\nINCR a\r\nEXEC\r\n", count: 200)
         try client.send(transactions)

@@ -26,14 +26,14 @@ import Testing
         admin.channel.embeddedEventLoop.run()
     }
 
-    @Test(arguments: ["AUTH admin x", "RESET"]) func aBlockedCommandWaitsWithTheRightsOfItsUser(next: String) throws {
+    @Test(arguments: ["AUTH admin x", "RESET"]) func blockedCommandKeepsItsUserDespitePipelinedLogin(next: String) throws {
         client.service.answersAtOnce = false
         try client.send("BLPOP secret 0\r\n\(next)\r\n")
         try give(nil)
         #expect(!client.isConnected)
     }
 
-    @Test func aLoadedScriptInATransactionNeedsNoRightToEval() throws {
+    @Test func evalshaInTransactionNeedsNoEvalPermission() throws {
         try give("on nopass ~* +@all -eval")
         let hash = String(decoding: SHA1.hexadecimal(Array("return 7".utf8)), as: UTF8.self)
         _ = try admin.ask("MULTI")
@@ -56,7 +56,7 @@ import Testing
         ("SUBSCRIBE pay", "&* +@all -subscribe", "&* +@pubsub"), ("MONITOR", "~* &* +@all -@admin", "+monitor"),
         ("CLIENT TRACKING ON BCAST", "~* +@all -client|tracking", "~* +client"),
     ])
-    func aListenerIsCutOff(command: String, lacking: String, enough: String) throws {
+    func listenerIsDisconnectedWhenItLosesPermission(command: String, lacking: String, enough: String) throws {
         try client.send(command + "\r\n")
         try give("on nopass " + enough)
         #expect(client.isConnected)
@@ -65,7 +65,7 @@ import Testing
     }
 
     @Test(arguments: ["SUBSCRIBE pay", "MONITOR", "CLIENT TRACKING ON"])
-    func aListenerWithoutANameIsCutOffWithTheDefaultUser(command: String) throws {
+    func anonymousListenerIsDisconnectedWhenDefaultGetsPassword(command: String) throws {
         try give("on nopass ~* &* +@all", as: "default")
         let unnamed = try TestClient(beside: admin)
         try unnamed.send(command + "\r\n")
@@ -75,7 +75,7 @@ import Testing
     }
 
     @Test(arguments: ["BLPOP jobs 0", "BLMOVE mine jobs LEFT LEFT 0", "BZPOPMIN jobs 0", "XREAD BLOCK 0 STREAMS mine jobs 0 0"])
-    func aBlockedCommandIsRefused(command: String) throws {
+    func blockedCommandFailsWhenItLosesKeyPermission(command: String) throws {
         client.service.answersAtOnce = false
         try client.send(command + "\r\n")
         try give("on nopass ~mine ~jobs +@all")
@@ -89,7 +89,7 @@ import Testing
         #expect(client.service.requests.count == count)
     }
 
-    @Test(arguments: [nil, "off nopass ~* +@all"] as [String?]) func aBlockedClientGoesWithItsUser(rules: String?) throws {
+    @Test(arguments: [nil, "off nopass ~* +@all"] as [String?]) func blockedClientIsClosedWhenUserIsDeletedOrDisabled(rules: String?) throws {
         client.service.answersAtOnce = false
         try client.send("BLPOP jobs 0\r\nSET jobs 1\r\n")
         try give(rules)
@@ -100,7 +100,7 @@ import Testing
         #expect(client.service.requests.count == count)
     }
 
-    @Test(arguments: [true, false]) func aPopThatIsUnderWayLosesNothingAndWaitsNoLonger(isThere: Bool) throws {
+    @Test(arguments: [true, false]) func popInFlightAtRevocationReturnsElementOrStopsWaiting(isThere: Bool) throws {
         if isThere { _ = try admin.ask("RPUSH", "jobs", "1") }
         client.service.answersAtOnce = false
         try client.send("BLPOP jobs 0\r\n")
@@ -112,7 +112,7 @@ import Testing
     }
 
     @Test(arguments: ["GET secret", "BLPOP secret 0", "SUBSCRIBE secret"])
-    func aRequestBehindABlockedCommandIsCheckedAgain(command: String) throws {
+    func permissionsAreRecheckedAfterBlockedCommand(command: String) throws {
         _ = try admin.ask("RPUSH", "mine", "1")
         client.service.answersAtOnce = false
         try client.send("BLPOP mine 0\r\n\(command)\r\n")
@@ -123,7 +123,7 @@ import Testing
         #expect(client.service.waitingCount == 0)
     }
 
-    @Test(arguments: ["SET secret 1", "MULTI\r\nSET secret 1\r\nEXEC"]) func aPausedRequestIsCheckedAgain(commands: String) throws {
+    @Test(arguments: ["SET secret 1", "MULTI\r\nSET secret 1\r\nEXEC"]) func permissionsAreRecheckedAfterClientPause(commands: String) throws {
         _ = try admin.ask("CLIENT", "PAUSE", "100000", "WRITE")
         try client.send(commands + "\r\n")
         try give("on nopass ~mine +@all")
@@ -133,7 +133,7 @@ import Testing
     }
 
     @Test(arguments: ["CLIENT TRACKING ON BCAST", "CLIENT TRACKING ON\r\nMGET mine secret"])
-    func aCacheIsEmptiedAndHearsOnlyOfAllowedKeys(commands: String) throws {
+    func revocationInvalidatesAllAndThenOnlyAllowedKeys(commands: String) throws {
         try client.send(commands + "\r\n")
         _ = try client.received()
         try give("on nopass ~mine +@all")
@@ -142,7 +142,7 @@ import Testing
         #expect(try client.received() == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$4\r\nmine\r\n")
     }
 
-    @Test func trackingFollowsALogin() throws {
+    @Test func trackingUsesPermissionsOfNewLogin() throws {
         try give("on nopass ~mine +@all")
         try client.send("CLIENT TRACKING ON BCAST\r\nAUTH admin x\r\n")
         _ = try client.received()
@@ -157,7 +157,7 @@ import Testing
         ("~a +@all (~b +@all)", "MGET a b", false), ("~a +get (~b +set)", "SET b 1", true), ("~a +get (~b +set)", "GET b", false),
         ("%R~p %W~p resetkeys %R~p +@all", "SET p 1", false), ("%W~p +@all", "SET p 1 IFEQ get", true),
     ])
-    func rulesAddUp(rules: String, command: String, isAllowed: Bool) throws {
+    func aclRulesAndSelectorsCombineAsInRedis(rules: String, command: String, isAllowed: Bool) throws {
         try give("on nopass " + rules)
         try admin.send("ACL DRYRUN a \(command)\r\n")
         #expect(try (admin.received() == "+OK\r\n") == isAllowed)

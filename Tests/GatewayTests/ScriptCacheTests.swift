@@ -2,7 +2,7 @@ import DecreeScripting
 import Testing
 
 struct ScriptCacheTests {
-    @Test func shortScriptsCountWithWhatTheirEntriesTake() {
+    @Test func scriptCacheLimitCountsPerEntryOverhead() {
         let cache = ScriptCache()
         let count = (64 << 20) / 256
         let first = cache.insert(Array("return 0".utf8)).hash

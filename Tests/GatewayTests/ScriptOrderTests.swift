@@ -16,7 +16,7 @@ import Testing
         ("redis.call('DEL', 'a', 'text') redis.call('SET', 'b', 1) return redis.call('RANDOMKEY')", "$1\r\nb\r\n"),
         ("redis.call('DEL', 'a', 'text') return redis.call('RANDOMKEY')", "$-1\r\n"),
     ])
-    func listsOfKeysShowTheScriptsOwnWrites(script: String, reply: String) throws {
+    func keysScanAndRandomKeySeeScriptsOwnWrites(script: String, reply: String) throws {
         #expect(try ScriptShard().evaluate(script).reply == reply)
     }
 
@@ -43,11 +43,11 @@ import Testing
             """, "*2\r\n:2\r\n:2\r\n"
         ),
     ])
-    func rareCasesAreAnsweredAsInRedis(script: String, reply: String) throws {
+    func scriptEdgeCasesMatchRedis(script: String, reply: String) throws {
         #expect(try ScriptShard().evaluate(script).reply == reply)
     }
 
-    @Test func flushingOneDatabaseDoesNotHideWhatTheScriptWroteToAnother() throws {
+    @Test func scriptCannotFlushDatabaseAfterWritingToAnother() throws {
         let script = "redis.call('SELECT', 1) redis.call('SET', 'b', 1) redis.call('SELECT', 0) return redis.pcall('FLUSHDB')"
         #expect(try ScriptShard().evaluate(script).reply.hasPrefix("-ERR a script can't empty one database"))
     }
@@ -57,7 +57,7 @@ import Testing
         ("'NOTHING'", "-ERR Invalid command passed to redis.acl_check_cmd()"), ("'GET'", "-ERR Wrong number of args"),
         ("", "-ERR Please specify at least one argument"), ("'GET', {}", "-ERR Lua redis lib command arguments must be"),
     ])
-    func aScriptCanAskForItsUsersRights(command: String, reply: String) throws {
+    func aclCheckCmdReportsUsersPermissions(command: String, reply: String) throws {
         let shard = try ScriptShard()
         shard.engine.setACLUsers(try Users(text: "user a on nopass ~a +@all -del")) { _, _ in Issue.record("a question is no denial") }
         let requests = [["EVAL", "return redis.acl_check_cmd(\(command))", "0"].map { Array($0.utf8) }]
@@ -70,7 +70,7 @@ import Testing
 /// What a client's node does before it sends scripts and transactions.
 @Suite struct ScriptOrderTests {
     @Test(arguments: [["FCALL", "f"], ["FCALL_RO", "f"], ["EVAL", "return 1"]])
-    func aLongKeyIsRefused(words: [String]) throws {
+    func scriptWithTooLongKeyIsRefused(words: [String]) throws {
         let client = try TestClient()
         let key = String(repeating: "k", count: 70_000)
         #expect(try client.ask(words[0], words[1], "2", "a", key).hasPrefix("-ERR key of 70000 bytes"))
@@ -80,7 +80,7 @@ import Testing
         #expect(client.service.requests.isEmpty)
     }
 
-    @Test func watchedKeysDecideOnTheShardOfATransactionWithAScript() throws {
+    @Test func transactionWithScriptIsRoutedByWatchedKeysToo() throws {
         let client = try TestClient()
         try client.send(request("WATCH", "lock") + request("MULTI") + request("EVAL", "return 1", "1", "x") + request("EXEC"))
         guard case .command(let command)? = client.service.requests.last else { return #expect(Bool(false), "no command was sent") }

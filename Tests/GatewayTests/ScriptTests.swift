@@ -123,7 +123,7 @@ struct ScriptShard {
 }
 
 @Suite struct ScriptTests {
-    @Test func aKillEndsARunThatHadNotReachedItsThread() throws {
+    @Test func killStopsScriptThatHasNotStartedYet() throws {
         let runner = try ScriptShard()
         runner.engine.kill()
         #expect(try runner.evaluate("while true do end").reply.contains("killed"))
@@ -135,13 +135,13 @@ struct ScriptShard {
         ("'none' .. i", 2000, "-ERR the script has run for 50 ms, its limit by request-timeout: nothing"),
         ("'job' .. i", 9000, "-ERR the script has run for 50 ms, its limit by request-timeout, and 350 ms more for its data: nothing"),
     ])
-    func eachStoredKeyGivesAScriptMoreTime(key: String, count: Int, expected: String) throws {
+    func scriptTimeLimitGrowsWithEachStoredKeyRead(key: String, count: Int, expected: String) throws {
         let shard = try ScriptShard(requestTimeout: 100, thread: TickingThread(tick: .microseconds(100)))
         let reply = try shard.evaluate("for i = 1, \(count) do redis.call('GET', \(key)) end return 1").reply
         #expect(reply.hasPrefix(expected), "\(reply)")
     }
 
-    @Test func aLongScriptLogsOnlyTheKeysThatItHasDeleted() throws {
+    @Test func scriptLogsDeleteOnlyForKeysThatExisted() throws {
         let shard = try ScriptShard()
         let (reply, result) = try shard.evaluate("redis.call('GET', 'job') return redis.call('DEL', 'logs', 'job', 'job')")
         #expect(reply == ":1\r\n")
@@ -206,7 +206,7 @@ struct ScriptShard {
     }
 
     @Test(arguments: [("", "-UNAVAILABLE"), ("redis.call('INCR', 'a')", "-ERR"), ("redis.call('PUBLISH', 'c', 'm')", "-ERR")])
-    func onlyAScriptWithoutEffectsIsToldToRetryAfterTheUpgrade(beginning: String, code: String) throws {
+    func tooNewCommandIsRetryableOnlyIfScriptHadNoEffects(beginning: String, code: String) throws {
         var shard = try ScriptShard()
         shard.level = .v2
         #expect(
@@ -222,7 +222,7 @@ struct ScriptShard {
         #expect(try ScriptShard().evaluate(text).reply == error)
     }
 
-    @Test func keysAndArgumentsAreTold() throws {
+    @Test func scriptReceivesKeysAndArgv() throws {
         #expect(
             try ScriptShard().evaluate("return {KEYS[1], ARGV[1], #ARGV}", "1", "a", "b", "c").reply == "*3\r\n$1\r\na\r\n$1\r\nb\r\n:2\r\n"
         )
@@ -232,7 +232,7 @@ struct ScriptShard {
         "x = 1", "string.x = 1", "redis.call = nil", "rawset(_G, 'x', 1)", "setmetatable(_G, {})", "getmetatable('').__index = nil",
         "getmetatable(_G).__newindex = nil", "loadstring('x = 1')()", "cjson.encode = nil",
     ])
-    func nothingIsLeftForTheNextScript(script: String) throws {
+    func scriptCannotModifyGlobalsOrLibraries(script: String) throws {
         let shard = try ScriptShard()
         #expect(try shard.evaluate(script).reply.contains("Attempt to modify a readonly table"))
         let next = "return {pcall(function() return x end), type(redis.call), ('x'):upper(), cjson.encode({1})}"
@@ -257,11 +257,11 @@ struct ScriptShard {
         ("return (pcall(struct.unpack, 'c2147483647', 'x'))", "$-1\r\n"),
         ("return cjson.encode({1, 'x/', {a = cjson.null}, 0.5})", "$24\r\n[1,\"x\\/\",{\"a\":null},0.5]\r\n"),
     ])
-    func aScriptCantDamageTheProcess(script: String, reply: String) throws {
+    func knownLuaExploitsDoNotCrashProcess(script: String, reply: String) throws {
         #expect(try ScriptShard().evaluate(script).reply == reply)
     }
 
-    @Test func theLogGetsWhatTheScriptHasReadAndWritten() throws {
+    @Test func scriptLogEntryHasItsReadsAndWrites() throws {
         let result = try ScriptShard().evaluate("redis.call('SET', 'b', redis.call('GET', 'a'), 'EX', 10) redis.pcall('INCR', 'text')")
             .result
         let row = { (key: String, value: String?, expiry: UInt64?) in
@@ -283,7 +283,7 @@ struct ScriptShard {
         ("while true do pcall(function() while true do end end) end", 100, "the script has run for 50 ms"),
         ("local s = 'x' while true do s = s .. s end", 60_000, "the script needs more than 64 MiB of memory"),
     ])
-    func aScriptThatNeedsTooMuchIsEndedAndWritesNothing(script: String, timeout: Int64, reason: String) throws {
+    func scriptOverTimeOrMemoryLimitIsStoppedAndWritesNothing(script: String, timeout: Int64, reason: String) throws {
         let shard = try ScriptShard(requestTimeout: timeout)
         let (reply, result) = try shard.evaluate("redis.call('SET', 'a', 1) " + script)
         #expect(reply.hasPrefix("-ERR \(reason)") && reply.hasSuffix("nothing was written\r\n"), "\(reply)")
@@ -308,7 +308,7 @@ struct ScriptShard {
         ("for i = 1, 50 do redis.pcall('INCR', 'a') end", false), ("return #string.rep('x', 1000000)", false),
         ("return redis.pcall('DBSIZE')", false),
     ])
-    func onTheTablesThreadAScriptHasABudget(script: String, isDone: Bool) throws {
+    func scriptOnTableThreadStopsAtItsStepBudget(script: String, isDone: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .zero))
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).tableThreadEngine)
         let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
@@ -317,7 +317,7 @@ struct ScriptShard {
         #expect((result?.wasInterrupted == false) == isDone)
     }
 
-    @Test func timeCountsAgainstTheBudget() throws {
+    @Test func elapsedTimeCountsAgainstScriptBudget() throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1)))
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).tableThreadEngine)
         func isDone(_ script: String, stepsMax: Int) -> Bool {
@@ -331,7 +331,7 @@ struct ScriptShard {
         #expect(isDone("return 1", stepsMax: 10_000), "a read that has finished keeps its result")
     }
 
-    @Test(arguments: [(25, false), (1000, true)]) func aSlowMachineHasMoreTimeForAStep(nanoseconds: Int64, isDone: Bool) throws {
+    @Test(arguments: [(25, false), (1000, true)]) func slowClockReadsAllowMoreTimePerScriptStep(nanoseconds: Int64, isDone: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1), clockReadTime: .nanoseconds(nanoseconds)))
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).tableThreadEngine)
         let request = CopiedArguments(["EVAL", "return redis.call('PING')", "0"].map { Array($0.utf8) })
@@ -342,7 +342,7 @@ struct ScriptShard {
         #expect((result != nil) == isDone)
     }
 
-    @Test func aSourceThatComesWithACallIsKeptButNotLoaded() throws {
+    @Test func sourceSentWithCallIsCachedButNotMarkedLoaded() throws {
         let shard = try ScriptShard()
         let port = shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop)
         let text = Array("return 1".utf8)
@@ -352,7 +352,7 @@ struct ScriptShard {
         #expect(shard.engine.cache.insert(text).isNew)
     }
 
-    @Test func aScriptCanDoNoMoreThanItsUser() throws {
+    @Test func scriptIsLimitedToItsUsersPermissions() throws {
         let shard = try ScriptShard()
         let denied = Mutex<[String]>([])
         shard.engine.setACLUsers(try Users(text: "user a on nopass ~a +@all -del")) { _, user in denied.withLock { $0.append(user) } }
@@ -367,7 +367,7 @@ struct ScriptShard {
         #expect(try reply("'GET', 'a'", by: "b") == "-NOPERM User b has no permissions to run the 'get' command\r\n")
     }
 
-    @Test func aScriptKeepsToTheFirstArgumentsOfItsUser() throws {
+    @Test func scriptObeysFirstArgumentACLRules() throws {
         let shard = try ScriptShard()
         shard.engine.setACLUsers(try Users(text: "user a on nopass ~* +eval +select|1 +get|a")) { _, _ in }
         for (call, expected) in [("'SELECT', 1", "+OK"), ("'SELECT', 2", "-NOPERM"), ("'GET', 'a'", "$1"), ("'GET', 'text'", "-NOPERM")] {
@@ -378,7 +378,7 @@ struct ScriptShard {
         }
     }
 
-    @Test func aTransactionWithScriptsIsCarriedOutTogether() throws {
+    @Test func transactionWithScriptsRunsAsOneProcedure() throws {
         let shard = try ScriptShard()
         let requests = [
             ["SET", "b", "1"], ["EVAL", "return redis.call('INCR', KEYS[1])", "1", "b"], ["EVALSHA", "x", "0"], ["GET", "b"], ["PING"],
@@ -423,7 +423,7 @@ struct ScriptShard {
         return try client.received()
     }
 
-    @Test func aTransactionGetsTheMessagesBehindItsSubscribe() throws {
+    @Test func transactionReceivesMessagesPublishedAfterItsSubscribe() throws {
         let publish = "EVAL redis.call('PUBLISH','c',ARGV[1]) 0"
         let replies = try run("MULTI;\(publish) x;SUBSCRIBE c;\(publish) y;PUBLISH c z;EXEC", try TestClient())
         let messages = ["y", "z"].map { lines("*3;$7;message;$1;c;$1;\($0)") }.joined()
@@ -452,7 +452,7 @@ struct ScriptShard {
         #expect(try client.ask("SCRIPT", "EXISTS", hash) == "*1\r\n:0\r\n")
     }
 
-    @Test func aScriptOfAnotherNodesClientIsKnownHere() throws {
+    @Test func scriptLoadAndFlushFromOtherNodesApplyLocally() throws {
         let client = try TestClient()
         client.gateway.handleBroadcast(.script(Array("return 1".utf8)))
         #expect(try client.ask("SCRIPT", "EXISTS", hash) == "*1\r\n:1\r\n")
@@ -472,7 +472,7 @@ struct ScriptShard {
         #expect(sent.isTransaction && sent.requests.count == 2 && sent.watched == [WatchedKey(key: Array("a".utf8), modifiedSlot: 0)])
     }
 
-    @Test func aTransactionCountsAScriptOnceHoweverOftenItIsCalled() throws {
+    @Test func transactionCarriesRepeatedScriptSourceOnce() throws {
         let client = try TestClient()
         let source = "return 1 -- " + String(repeating: "x", count: 100_000)
         client.gateway.handleBroadcast(.script(Array(source.utf8)))
@@ -484,7 +484,7 @@ struct ScriptShard {
         #expect(sent.requests.count == 500 && sent.sources.map(\.text) == [Array(source.utf8)])
     }
 
-    @Test(arguments: ["EVAL", "EVAL_RO"]) func anOlderLeaderGetsTheSource(name: String) throws {
+    @Test(arguments: ["EVAL", "EVAL_RO"]) func olderLeaderGetsScriptSourceInsteadOfHash(name: String) throws {
         let client = try TestClient()
         client.service.knownLevel = 2
         try client.send(request(name, "return 1", "1", "a", "b"))

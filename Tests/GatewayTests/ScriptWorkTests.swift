@@ -17,7 +17,7 @@ import Testing
         "local s = 'return ' .. string.rep('a and ', 1e5) .. 'a' while true do loadstring(s) end",
         "local t = {} for i = 1, 15 do t = {t, t, t, t, t, t} end return cmsgpack.pack(t)",
     ])
-    func noScriptOutlastsItsTime(script: String) throws {
+    func timeLimitStopsScriptsInsideLibraryFunctions(script: String) throws {
         let reply = try ScriptShard(requestTimeout: 100).evaluate(script).reply
         #expect(reply.hasPrefix("-ERR the script has run for 50 ms"), "\(reply)")
     }

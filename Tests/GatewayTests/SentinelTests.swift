@@ -6,7 +6,7 @@ import NIOEmbedded
 import Testing
 
 @Suite("A node as a Sentinel") struct SentinelTests {
-    @Test func allNameTheNodeThatAHostHasAskedFirst() throws {
+    @Test func primaryIsTheNodeThatHostAskedFirst() throws {
         let cluster = SentinelCluster()
         #expect(try cluster.named(by: 2, 1, 3) == [2, 2, 2])
         #expect(try cluster.named(by: 3, 2, 1, to: "192.0.2.2") == [3, 3, 3])
@@ -14,14 +14,14 @@ import Testing
         #expect(try cluster.connect(to: 1).ask("SENTINEL GET-MASTER-ADDR-BY-NAME other") == "*-1")
     }
 
-    @Test func aHostThatAsksAllAtOnceGetsOneAnswer() throws {
+    @Test func concurrentQueriesFromOneHostGetSamePrimary() throws {
         let cluster = SentinelCluster()
         let connections = try (1...3).map { try cluster.connect(to: $0) }
         for connection in connections { try connection.send("SENTINEL GET-MASTER-ADDR-BY-NAME c") }
         #expect(try Set(connections.map { try $0.received() }) == ["*2 h 7001"])
     }
 
-    @Test func aNodeThatReturnsGetsListeningHostsBackOnlyByReset() throws {
+    @Test func subscribedHostReturnsToRestartedNodeOnlyAfterReset() throws {
         let cluster = SentinelCluster()
         _ = try cluster.named(by: 1) + cluster.named(by: 2, to: "192.0.2.2")
         let listeners = [try cluster.connect(to: 2), try cluster.connect(to: 2, from: "192.0.2.2")]
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test(arguments: ["asks its home", "asks all", "listens", "asks the Sentinel port"])
-    func aHostReturnsUnlessItsClientsWouldSeeAFailover(habit: String) throws {
+    func hostReturnsToItsNodeUnlessClientsWouldSeeFailover(habit: String) throws {
         let cluster = SentinelCluster()
         _ = try cluster.named(by: 1)
         if habit == "listens" { try cluster.connect(to: 2).ask("SUBSCRIBE +switch-master") }
@@ -57,7 +57,7 @@ import Testing
         #expect(try Set(cluster.named(by: 2, 3, 1)) == [habit == "asks its home" ? 1 : 3])
     }
 
-    @Test func whatALinkLosesBeforeItsCutIsNoticedIsPassedOn() throws {
+    @Test func assignmentLostOnCutLinkIsRelayedByAnotherNode() throws {
         let cluster = SentinelCluster()
         cluster.cuts = [[1, 2]]
         _ = try cluster.named(by: 1)
@@ -65,7 +65,7 @@ import Testing
         #expect(try cluster.connect(to: 2, .sentinel).ask("INFO").contains("address=h:7001"))
     }
 
-    @Test func aNodeThatHasMissedAnAssignmentIsCorrected() throws {
+    @Test func nodeThatMissedPrimaryAssignmentIsCorrected() throws {
         let cluster = SentinelCluster()
         cluster.mute = [1]
         _ = try cluster.named(by: 1)
@@ -73,7 +73,7 @@ import Testing
         #expect(try cluster.named(by: 2, 3, 1) == [1, 1, 1])
     }
 
-    @Test func everyListenerLearnsOfTheEndOfAnEarlierReleasesNode() throws {
+    @Test func subscriberGetsSwitchMasterWhenOlderNodeDies() throws {
         let cluster = SentinelCluster()
         cluster.mute = [3]
         cluster.start(1)
@@ -86,7 +86,7 @@ import Testing
         #expect(try listener.received() == "*3 message +switch-master c h 7003 h 7001")
     }
 
-    @Test(arguments: 2...5) func aNodeThatIsCutOffDoesNotInsistOnADeadPrimary(primary: Int) throws {
+    @Test(arguments: 2...5) func isolatedNodeDoesNotKeepNamingDeadPrimary(primary: Int) throws {
         let cluster = SentinelCluster(nodeCount: 5)
         _ = try cluster.named(by: primary)
         let listener = try cluster.connect(to: 1)
@@ -102,7 +102,7 @@ import Testing
         #expect(try listener.received() == "")
     }
 
-    @Test func aNodeThatStopsHandsItsHostsOverAtOnce() throws {
+    @Test func stoppingNodeHandsItsHostsOverImmediately() throws {
         let cluster = SentinelCluster()
         _ = try cluster.named(by: 2)
         let writer = try cluster.connect(to: 2)
@@ -126,7 +126,7 @@ import Testing
         #expect(try cluster.connect(to: 2).ask("SENTINEL CKQUORUM c").hasPrefix("-NOQUORUM"))
     }
 
-    @Test func aNodeServesBesideThoseOfAnEarlierRelease() throws {
+    @Test func sentinelWorksWithPeersOfEarlierRelease() throws {
         let cluster = SentinelCluster()
         cluster.mute = [2, 3]
         cluster.start(1)
@@ -137,7 +137,7 @@ import Testing
         #expect(try cluster.named(by: 1) == [3])
     }
 
-    @Test(arguments: UInt64(1)...20) func afterAnyFaultsAllAgreeOnALivingNodeAndKeepIt(seed: UInt64) throws {
+    @Test(arguments: UInt64(1)...20) func nodesAgreeOnStableLivePrimaryAfterRandomFaults(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let cluster = SentinelCluster(nodeCount: 5)
         for _ in 0..<20 {
@@ -161,7 +161,7 @@ import Testing
         #expect(try Set(cluster.named(by: 5, 4, 3, 2, 1)) == named)
     }
 
-    @Test func itNamesItselfUntilItHasMissedTheMajorityTwice() throws {
+    @Test func nodeStaysPrimaryUntilItMissesMajorityTwice() throws {
         let cluster = SentinelCluster()
         cluster.isolate(1)
         cluster.tick()
@@ -176,7 +176,7 @@ import Testing
         #expect(try cluster.named(by: 1, to: "192.0.2.2") == [1])
     }
 
-    @Test func itNamesNoNodeOfItsOwnMinorityAndNoneThatWasDeadBefore() throws {
+    @Test func isolatedNodeNamesNeitherMinorityPeerNorDeadNode() throws {
         let cluster = SentinelCluster(nodeCount: 5)
         cluster.isolate(1, 5)
         cluster.tick(5)
@@ -189,7 +189,7 @@ import Testing
         #expect(try cluster.named(by: 1) == [2])
     }
 
-    @Test func peersThatMayBeDeadTakeTurns() throws {
+    @Test func isolatedNodeRotatesThroughPossiblePrimaries() throws {
         let cluster = SentinelCluster(nodeCount: 5)
         cluster.isolate(1)
         cluster.tick(2)
@@ -198,7 +198,7 @@ import Testing
         #expect(try cluster.named(by: 1) == [2])
     }
 
-    @Test func subscribersLearnOfADeadNodeAndOfTheLossOfTheMajority() throws {
+    @Test func switchMasterIsPublishedOnNodeDeathAndMajorityLoss() throws {
         let cluster = SentinelCluster()
         let listener = try cluster.connect(to: 1)
         try listener.ask("SUBSCRIBE +switch-master")
@@ -210,14 +210,14 @@ import Testing
         #expect(try listener.received().hasSuffix("c h 7001 h 7003"))
     }
 
-    @Test func noAnswerHasAWildcardAddress() throws {
+    @Test func sentinelRepliesHaveNoWildcardAddress() throws {
         let cluster = SentinelCluster(clientHost: "0.0.0.0")
         for node in 1...3 { #expect(try cluster.connect(to: node).ask("SENTINEL GET-MASTER-ADDR-BY-NAME c") == "*2 peer1 7001") }
         #expect(try cluster.connect(to: 1).ask("SENTINEL SENTINELS c").contains("ip peer2 port 7302"))
         #expect(try cluster.connect(to: 1).ask("SENTINEL REPLICAS c").contains("ip peer2 port 7002"))
     }
 
-    @Test func theSentinelPortHasNoDataAndDoesNotGuess() throws {
+    @Test func sentinelPortRefusesDataCommandsAndClosesWithoutMajority() throws {
         let cluster = SentinelCluster()
         let sentinel = try cluster.connect(to: 1, .sentinel)
         #expect(try sentinel.ask("INFO server").contains("redis_mode:sentinel"))
@@ -236,7 +236,7 @@ import Testing
         #expect(try cluster.connect(to: 1, .sentinel).ask("SENTINEL MASTERS") == "")
     }
 
-    @Test func nodesAreReplicasWhileAHostAsksTheSentinelPortForSome() throws {
+    @Test func roleIsReplicaWhileHostAsksSentinelPortForReplicas() throws {
         let cluster = SentinelCluster()
         try cluster.connect(to: 1).ask("SENTINEL REPLICAS c")
         #expect(try cluster.connect(to: 2).ask("ROLE").contains("master"))
@@ -253,7 +253,7 @@ import Testing
         #expect(try cluster.connect(to: 2).ask("ROLE").contains("master"))
     }
 
-    @Test func stackExchangeRedisHasToReconnectToItsNewPrimary() throws {
+    @Test func stackExchangeRedisIsDisconnectedFromPromotedReplica() throws {
         let cluster = SentinelCluster()
         try cluster.connect(to: 1, .sentinel).ask("SENTINEL MASTERS\r\nINFO replication")
         let replicas = [try cluster.connect(to: 2), try cluster.connect(to: 3)]
@@ -266,7 +266,7 @@ import Testing
         #expect(replicas.map(\.channel.isActive) == [true, false])
     }
 
-    @Test(arguments: ["+switch-master", "-sdown"]) func noClientPublishesASentinelsEvent(channel: String) throws {
+    @Test(arguments: ["+switch-master", "-sdown"]) func clientsCannotPublishToSentinelChannels(channel: String) throws {
         let listener = try TestClient()
         let other = try TestClient(beside: listener)
         _ = try listener.ask("SUBSCRIBE", channel) + listener.ask("PSUBSCRIBE", "*")
@@ -278,7 +278,7 @@ import Testing
         #expect(try other.ask("PUBLISH", "+15550100", "x") == ":1\r\n")
     }
 
-    @Test(arguments: [false, true]) func onlyTheHostsOfSentinelClientsAreSentAway(hasAsked: Bool) throws {
+    @Test(arguments: [false, true]) func isolatedNodeDisconnectsOnlyWritersOfSentinelHosts(hasAsked: Bool) throws {
         let cluster = SentinelCluster()
         let sentinel = try cluster.connect(to: 1)
         if hasAsked { try sentinel.ask("SENTINEL MASTERS") }

@@ -31,7 +31,7 @@ import Testing
 
     private func message(_ payload: String) -> String { String(decoding: request("message", "news", payload), as: UTF8.self) }
 
-    @Test func theWorkOfOneTurnWakesAnotherLoopOnce() throws {
+    @Test func postsInOneIterationWakeOtherLoopOnce() throws {
         let (first, second) = try clients()
         let events = Mutex<[String]>([])
         second.gateway.loop.open { events.withLock { $0.append("wake") } }
@@ -44,7 +44,7 @@ import Testing
         #expect(events.withLock { $0 } == ["end", "wake", "a", "b", "end", "wake", "a", "b"])
     }
 
-    @Test func whatHasBeenAnsweredHoldsOnALoopThatHasNotWokenYet() throws {
+    @Test func acknowledgedChangesApplyOnLoopThatHasNotWokenYet() throws {
         let (first, second) = try clients()
         #expect(try first.ask("CONFIG", "SET", "slowlog-log-slower-than", "0", "maxclients", "2") == "+OK\r\n")
         #expect(try TestClient(beside: second).ask("PING") == "-ERR max number of clients reached\r\n")

@@ -37,7 +37,7 @@ import Testing
         return client
     }
 
-    @Test(arguments: commands) func aShortTimeoutMissesNothing(_ command: String) throws {
+    @Test(arguments: commands) func shortTimeoutStillReturnsExistingElement(_ command: String) throws {
         let client = try timedOut(command, hasData: true)
         client.service.replies = [.outcome(.integer(1))]
         for _ in 0..<3 { client.service.answer() }
@@ -48,14 +48,14 @@ import Testing
         #expect(client.service.waitingCount == 0)
     }
 
-    @Test(arguments: commands) func nullRestsOnARead(_ command: String) throws {
+    @Test(arguments: commands) func timeoutRepliesNullOnlyAfterReadFindsNothing(_ command: String) throws {
         let client = try timedOut(command, hasData: false)
         client.service.answer(1)
         #expect(["*-1\r\n", "$-1\r\n"].contains(try client.received()))
     }
 
     /// The reply waits until the leader says whether the key had the wrong type when the command arrived, however late that is.
-    @Test(arguments: [true, false]) func aShortTimeoutDoesNotHideAnotherKindOfValue(wasThere: Bool) throws {
+    @Test(arguments: [true, false]) func shortTimeoutStillReportsWrongType(wasThere: Bool) throws {
         let client = try timedOut("BLPOP sorted 0.001", hasData: true)
         client.service.answer(1)
         client.channel.embeddedEventLoop.advanceTime(by: .seconds(1))
@@ -77,7 +77,7 @@ import Testing
         #expect(try client.received() == (isTaken ? "*-1\r\n" : "*2\r\n$4\r\nlist\r\n$3\r\njob\r\n"))
     }
 
-    @Test func aLateTurnTakesNoSecondElement() throws {
+    @Test func lateWakeUpDoesNotPopSecondElement() throws {
         let client = try timedOut("BLPOP list 0.001", hasData: true)
         client.service.answer(1)
         client.channel.embeddedEventLoop.advanceTime(by: .milliseconds(250))
@@ -88,7 +88,7 @@ import Testing
         #expect(try client.received() == "*2\r\n$4\r\nlist\r\n$3\r\njob\r\n")
     }
 
-    @Test func withoutALeaderTheAnswerIsAnError() throws {
+    @Test func timeoutWithoutLeaderRepliesUnavailable() throws {
         let client = try timedOut("BLPOP list 0.001", hasData: true)
         client.service.replies = [.failed(.unavailable("no leader"))]
         client.service.answer(1)

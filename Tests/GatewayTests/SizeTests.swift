@@ -15,7 +15,7 @@ import Testing
         Array(text.split(separator: "KEY", omittingEmptySubsequences: false).map { Array($0.utf8) }.joined(separator: lookalike))
     }
 
-    @Test func aKeyThatEndsLikeAnotherDatabasesIsItsOwn() throws {
+    @Test func keyEndingInDatabaseSuffixDoesNotCollide() throws {
         let client = try TestClient()
         let exchanges: [(command: String, reply: String)] = [
             ("SELECT 1", "+OK\r\n"), ("SET a other", "+OK\r\n"), ("SELECT 0", "+OK\r\n"), ("GET KEY", "$-1\r\n"), ("DEL KEY", ":0\r\n"),
@@ -28,7 +28,7 @@ import Testing
         for (command, expected) in exchanges { #expect(try ask(client, command) == reply(expected), "\(command)") }
     }
 
-    @Test func aFunctionsKeysHaveTheLimitOfAllKeys() throws {
+    @Test func fcallRefusesTooLongKeys() throws {
         let client = try TestClient()
         let key = String(repeating: "k", count: 70_000)
         let refusal = "-ERR key of 70000 bytes is over the limit of 4096 (key-bytes)\r\n"
@@ -56,7 +56,7 @@ import Testing
         #expect(try TestClient(beside: client).ask("CLIENT", "LIST").contains(" multi=5 "), "an aborted transaction keeps nothing more")
     }
 
-    @Test func aClientWatchesNoMoreThanAnEntryHolds() throws {
+    @Test func watchedKeyBytesAreLimited() throws {
         var limits = GatewayLimits()
         limits.commandBytesMax = 1000
         let client = try TestClient(limits: limits)
@@ -67,7 +67,7 @@ import Testing
         #expect(try client.ask("WATCH", key) == "+OK\r\n")
     }
 
-    @Test func aFieldsExpiryBeyondEveryTimeIsABadDump() throws {
+    @Test func restoreRefusesFieldExpiryThatOverflows() throws {
         let client = try TestClient()
         let latest: [UInt8] = Array(repeating: 0xFF, count: 7) + [0x7F]
         for (distance, expected) in [(1 as UInt8, "+OK\r\n"), (2, "-ERR Bad data format\r\n")] {
@@ -79,7 +79,7 @@ import Testing
     }
 
     /// `DUMP` writes such a payload for fields whose times are far apart.
-    @Test func aFieldMayExpireLongAfterTheFirst() throws {
+    @Test func restoreAcceptsFieldExpiriesFarApart() throws {
         let client = try TestClient()
         let first: [UInt8] = [1, 0, 0, 0, 0, 0, 0, 0]
         let field: [UInt8] = [1, 0x81, 0, 0x20, 0, 0, 0, 0, 0, 0, 1, 0x66, 1, 0x76]
@@ -88,7 +88,7 @@ import Testing
         #expect(try client.received() == "+OK\r\n")
     }
 
-    @Test func aStreamIsNotReadManyTimesInOneCommand() throws {
+    @Test func xreadRefusesTooManyRepeatedKeys() throws {
         let client = try TestClient()
         try client.send(request(["XREAD", "STREAMS"] + Array(repeating: "s", count: 18) + Array(repeating: "0", count: 18)))
         #expect(try client.received() == "-ERR the list of streams repeats keys more than 16 times: name each stream once\r\n")

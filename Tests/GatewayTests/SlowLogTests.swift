@@ -17,7 +17,7 @@ import Testing
         _ = try client.received()
     }
 
-    @Test func aSlowCommandIsShownAsRedisShowsIt() throws {
+    @Test func slowLogEntryFormatMatchesRedis() throws {
         let client = try TestClient()
         _ = try client.ask("CLIENT", "SETNAME", "shop")
         try ask(client, ["GET", "quick"], milliseconds: 99)
@@ -32,7 +32,7 @@ import Testing
         #expect(try client.ask("SLOWLOG", "LEN") == ":0\r\n")
     }
 
-    @Test func ofManyArgumentsTheFirstAreShown() throws {
+    @Test func slowLogTruncatesLongArgumentLists() throws {
         let client = try TestClient()
         try ask(client, ["MGET"] + (1...40).map { "k\($0)" }, milliseconds: 200)
         let log = try client.ask("SLOWLOG", "GET", "1")
@@ -53,7 +53,7 @@ import Testing
         #expect(log.contains(":180000\r\n") && log.contains(":120000\r\n"), "\(log)")
     }
 
-    @Test func settingsBoundTheLogAndTurnItOff() throws {
+    @Test func settingsLimitAndDisableSlowLog() throws {
         let client = try TestClient()
         #expect(try client.ask("CONFIG", "SET", "slowlog-log-slower-than", "5000", "slowlog-max-len", "2") == "+OK\r\n")
         for key in ["a", "b", "c"] { try ask(client, ["GET", key], milliseconds: 5) }
@@ -72,7 +72,7 @@ import Testing
         #expect(try client.ask("SLOWLOG", "GET", "-2") == "-ERR count should be greater than or equal to -1\r\n")
     }
 
-    @Test func passwordsAreNeverShown() throws {
+    @Test func slowLogRedactsPasswords() throws {
         let client = try TestClient()
         _ = try client.ask("CONFIG", "SET", "slowlog-log-slower-than", "0")
         _ = try client.ask("AUTH", "default", "secret")

@@ -101,7 +101,7 @@ import Testing
         return client.service.requests[count...].compactMap { if case .command(let command) = $0 { command } else { nil } }
     }
 
-    @Test func readsWaitForWhatMayChangeTheirAnswers() throws {
+    @Test func readsWaitForSteppedCommandsThatAffectThem() throws {
         let client = try TestClient()
         var (shard, slot): (Shard, UInt64) = (Shard(workMax: 20), 1)
         try shard.apply(.openSession(timeToLive: .max), slot: slot)
@@ -131,7 +131,7 @@ import Testing
         "XREADGROUP GROUP g c COUNT 40 STREAMS x >", "XREADGROUP GROUP g c STREAMS x >",
         "XCLAIM x g c 0 " + (1...40).map { "\($0)-1" }.joined(separator: " ") + " FORCE",
     ])
-    func aScriptsLongPopGoesInStepsAndTakesTheSame(pop: String) throws {
+    func scriptsLongPopRunsInStepsWithSameResult(pop: String) throws {
         let client = try TestClient()
         func mutation(_ line: String) throws -> Mutation { .write(try #require(try commands(line, client).first?.write)) }
         func words(_ count: Int, _ word: (Int) -> String = String.init) -> String { (0..<count).map(word).joined(separator: " ") }
@@ -181,7 +181,7 @@ import Testing
         #expect(try 170..<200 ~= #require(try shard.rows.collection(of: key)).count)
     }
 
-    @Test func aHashIsDueWithItsEarliestField() throws {
+    @Test func hashTracksItsEarliestFieldExpiry() throws {
         let client = try TestClient()
         var (shard, slot): (Shard, UInt64) = (Shard(workMax: nil), 1)
         try shard.apply(.openSession(timeToLive: .max), slot: slot)
@@ -213,7 +213,7 @@ import Testing
     }
 
     /// A sort's progress is stored in one row of the table, whatever keys its elements refer to.
-    @Test(arguments: ["ALPHA GET w*", "ALPHA BY w*"]) func aSortWritesABoundedPartInEachStep(options: String) throws {
+    @Test(arguments: ["ALPHA GET w*", "ALPHA BY w*"]) func sortWritesBoundedBytesPerStep(options: String) throws {
         let client = try TestClient()
         var (shard, slot): (Shard, UInt64) = (Shard(workMax: nil), 1)
         try shard.apply(.openSession(timeToLive: .max), slot: slot)
@@ -244,7 +244,7 @@ import Testing
         #expect(shard.outcomes[slot] == .integer(1) && shard.rows.state(of: Array("h".utf8))?.expiresAt == 9000)
     }
 
-    @Test(arguments: 1...15 as ClosedRange<UInt64>) func stepsChangeNoOutcome(seed: UInt64) throws {
+    @Test(arguments: 1...15 as ClosedRange<UInt64>) func steppedCommandsMatchUnsteppedOnes(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let (client, workMax) = (try TestClient(), [20, 60, 200][Int(seed % 3)] as UInt16)
         var (whole, stepped) = (Shard(workMax: nil), Shard(workMax: workMax))

@@ -127,7 +127,7 @@ private let exchanges: [Exchange] = [
 ]
 
 @Suite struct StringCommandTests {
-    @Test(arguments: [2, 3]) func partsOfValuesAreAnsweredAsRedisDoes(version: Int) throws {
+    @Test(arguments: [2, 3]) func stringAndBitCommandRepliesMatchRedis(version: Int) throws {
         let client = try TestClient()
         _ = try client.ask("HELLO", String(version))
         for exchange in exchanges {
@@ -137,7 +137,7 @@ private let exchanges: [Exchange] = [
         #expect(client.service.keyCount == 0)
     }
 
-    @Test func whatWouldGrowAValueOverItsBoundIsRefusedAtOnce() throws {
+    @Test func writeThatWouldExceedValueLimitIsRefused() throws {
         var settings = ClusterSettings()
         settings.valueBytesMax = 4
         let client = try TestClient(settings: settings)
@@ -154,14 +154,14 @@ private let exchanges: [Exchange] = [
         #expect(try client.ask("INCRBYFLOAT", "f", "0.005") == refusal)
     }
 
-    @Test func nothingToWriteCreatesNoKey() throws {
+    @Test func emptySetrangeAndBitfieldGetCreateNoKey() throws {
         let client = try TestClient()
         #expect(try client.ask("SETRANGE", "a", "5", "") == ":0\r\n")
         #expect(try client.ask("BITFIELD", "a", "GET", "u8", "0") == "*1\r\n:0\r\n")
         #expect(client.service.keyCount == 0)
     }
 
-    @Test(arguments: [("AND", 1), ("OR", 1), ("XOR", 2)]) func aRepeatedSourceIsReadNoMoreOftenThanItChangesTheResult(
+    @Test(arguments: [("AND", 1), ("OR", 1), ("XOR", 2)]) func bitopDeduplicatesRepeatedSources(
         operation: String, count: Int
     ) throws {
         let client = try TestClient()

@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test(arguments: [[], [[]], [[1], [], [2, 3], [4]], [[1], nil, [2], [3]], [[1], [2], long, [3], [4]]] as [[[UInt8]?]])
-    func aPackedListIsTheSameAsItsStrings(strings: [[UInt8]?]) throws {
+    func packedStringListEqualsPlainList(strings: [[UInt8]?]) throws {
         let (list, plain) = (built(strings), StringList(strings))
         #expect(Array(list) == strings && list == plain && list.hashValue == plain.hashValue)
         #expect(Array(list.firstOfEachPair) == (0..<strings.count / 2).map { strings[2 * $0] })
@@ -25,7 +25,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [ProtocolVersion.resp2, .resp3]) func scoredMembersArePairs(version: ProtocolVersion) {
+    @Test(arguments: [ProtocolVersion.resp2, .resp3]) func scoredMembersEncodeAsPairs(version: ProtocolVersion) {
         let pairs = Reply.pairs([.text("a"), .decimal("1.5"), .text(""), .decimal("-inf")])
         #expect(Reply.scoredMembers(built(["a", "1.5", "", "-inf"].map { Array($0.utf8) })).bytes(as: version) == pairs.bytes(as: version))
     }

@@ -3,7 +3,7 @@ import DecreeShardState
 import Testing
 
 @Suite struct SubscriptionTests {
-    @Test func patternsWithAnyBeginningMatchUntilTheyAreGivenUp() throws {
+    @Test func patternsWithAnyPrefixOrSuffixMatchUntilUnsubscribed() throws {
         let publisher = try TestClient()
         let subscriber = try TestClient(beside: publisher)
         let long = String(repeating: "n", count: 70)
@@ -41,7 +41,7 @@ import Testing
         #expect(try one.received() == "")
     }
 
-    @Test func shardChannelsAreApart() throws {
+    @Test func shardChannelsAreSeparateFromPlainChannels() throws {
         let publisher = try TestClient()
         let client = try TestClient(beside: publisher)
         #expect(try client.ask("SUBSCRIBE", "a") == "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n")
@@ -54,7 +54,7 @@ import Testing
     }
 
     /// In RESP2 a subscriber could not tell replies from messages.
-    @Test func aSubscriberMayAskForLittleInRESP2() throws {
+    @Test func resp2SubscriberIsLimitedToPubSubCommands() throws {
         let client = try TestClient()
         _ = try client.ask("SUBSCRIBE", "a")
         #expect(try client.ask("GET", "x").hasPrefix("-ERR Can't execute 'get': only (P|S)SUBSCRIBE"))
@@ -67,7 +67,7 @@ import Testing
         #expect(try client.ask("PUBLISH", "a", "x") == ":0\r\n")
     }
 
-    @Test func aSubscriberMayDoEverythingInRESP3() throws {
+    @Test func resp3SubscriberCanRunAnyCommand() throws {
         let client = try TestClient()
         _ = try client.ask("HELLO", "3")
         #expect(try client.ask("SUBSCRIBE", "a") == ">3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n")
@@ -101,7 +101,7 @@ import Testing
         #expect(try client.received() == message("message", "a", "x"))
     }
 
-    @Test func aTransactionPublishesOnlyIfItHappens() throws {
+    @Test func transactionPublishesOnlyIfItCommits() throws {
         let publisher = try TestClient()
         let client = try TestClient(beside: publisher)
         _ = try client.ask("SUBSCRIBE", "a")
@@ -120,7 +120,7 @@ import Testing
         #expect(try publisher.ask("EXEC") == "*2\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n:2\r\n" + message("message", "a", "own"))
     }
 
-    @Test func aSubscriberThatTakesNothingIsToldAndCutOff() throws {
+    @Test func slowSubscriberGetsErrorAndIsDisconnected() throws {
         var limits = GatewayLimits()
         limits.subscriberBacklogBytesMax = 100_000
         let publisher = try TestClient(limits: limits)
@@ -139,7 +139,7 @@ import Testing
         #expect(publisher.gateway.counters.disconnectsForUnreadMessages == 1)
     }
 
-    @Test func aClientMayDoWithoutReplies() throws {
+    @Test func clientReplyOffSuppressesRepliesButNotMessages() throws {
         let client = try TestClient()
         #expect(try client.ask("CLIENT", "REPLY", "SKIP") == "")
         #expect(try client.ask("SET", "a", "1") == "")
@@ -172,7 +172,7 @@ import Testing
         #expect(try client.received() == "$1\r\n1\r\n")
     }
 
-    @Test func clientsAreClosedByWhatTheyAre() throws {
+    @Test func clientKillFiltersByTypeAndID() throws {
         let client = try TestClient()
         let (one, subscriber) = (try TestClient(beside: client), try TestClient(beside: client))
         _ = try subscriber.ask("SUBSCRIBE", "a")
@@ -185,7 +185,7 @@ import Testing
         #expect(!client.isConnected)
     }
 
-    @Test func aClientThatLeavesIsForgotten() throws {
+    @Test func quitRemovesClientsSubscriptions() throws {
         let publisher = try TestClient()
         let client = try TestClient(beside: publisher)
         _ = try client.ask("PSUBSCRIBE", "*")

@@ -11,7 +11,7 @@ import Testing
         #expect(throws: UsersFileError.self) { try Users(text: "user app off -debgu") }
     }
 
-    @Test func aUserStaysInItsDatabases() throws {
+    @Test func userIsLimitedToItsDatabases() throws {
         let client = try TestClient()
         client.gateway.setUsers(try Users(text: "user default on nopass ~* &* db=1,2 +@all"))
         for words in [["GET", "a"], ["SELECT", "3"], ["FLUSHALL"]] {
@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test(arguments: [("-decree|relay", true), ("+sentinel|reset", true), ("-xdelex", false), ("+cluster|slots", false)])
-    func aNewSubcommandNeedsNewNodes(rule: String, isNew: Bool) throws {
+    func ruleWithNewSubcommandIsUnknownToOlderNodes(rule: String, isNew: Bool) throws {
         var changes = UserChanges()
         _ = try changes.apply(.set(name: "u", rules: [rule]), usersFromFiles: .unrestricted)
         #expect(changes.ruleUnknownToOlderNodes(for: "u") == (isNew ? rule : nil))
@@ -48,7 +48,7 @@ import Testing
         }
     }
 
-    @Test func aFirstArgumentIgnoresOnlyTheCaseOfASCIIAndAllowsNoKey() throws {
+    @Test func firstArgumentRuleIgnoresASCIICaseAndGrantsNoKeyAccess() throws {
         let client = try TestClient()
         client.gateway.setUsers(try Users(text: "user default on nopass +ping|aÉ +get|k"))
         #expect(try client.ask("PING", "AÉ").hasPrefix("$3"))
@@ -60,12 +60,12 @@ import Testing
     @Test(arguments: [
         "-select|0", "+select|", "+select|0|1", "+config|get|port", "+config|nothing", "+selcet|0", "+@json|a", "+get|a +set",
     ])
-    func aWrongFirstArgumentIsRefused(rule: String) {
+    func invalidFirstArgumentRuleIsRefused(rule: String) {
         var changes = UserChanges()
         #expect(throws: RequestError.self) { try changes.apply(.set(name: "a", rules: [rule]), usersFromFiles: .unrestricted) }
     }
 
-    @Test func changesOverrideTheFilesUntilTheyAreLoadedAgain() throws {
+    @Test func aclChangesOverrideFilesUntilReload() throws {
         let (client, files) = (try TestClient(), try Users(text: "user default on nopass ~* &* +@all\nuser old on >p ~a* +get"))
         var changes = UserChanges()
         func listed(after request: UsersRequest) throws -> String {
@@ -107,7 +107,7 @@ import Testing
         #expect(try passwords(changes(rules, files: "user app on >old +get"), files: edited) == accepted)
     }
 
-    @Test func aUserWithAChangedPasswordLosesRightsWithItsFiles() throws {
+    @Test func userWithChangedPasswordLosesPermissionsRemovedFromFiles() throws {
         let client = try TestClient()
         let changes = try changes(">own", files: "user app on >old ~* +@all")
         client.gateway.setUsers(changes.applied(to: try Users(text: "user app on >old ~* +@read")))
@@ -115,7 +115,7 @@ import Testing
         #expect(try client.ask("SET", "a", "1").hasPrefix("-NOPERM"))
     }
 
-    @Test func aUserOfACommandLeavesWithTheFilesOnceTheyHaveHadIt() throws {
+    @Test func aclCreatedUserIsDeletedWhenAddedToAndDroppedFromFiles() throws {
         let (created, files) = (try changes("on >own", files: ""), try Users(text: "user app on >old"))
         #expect(try passwords(created, files: "") == "own")
         let half = try #require(created.updatingBases(from: files, at: "a", of: ["a", "b"]))
@@ -127,7 +127,7 @@ import Testing
         #expect(try passwords(based, files: "") == "")
     }
 
-    @Test func aPasswordOfACommandLeavesWithTheFilesOnceTheyHaveHadIt() throws {
+    @Test func aclAddedPasswordIsDeletedWhenAddedToAndDroppedFromFiles() throws {
         let added = try changes(">own", files: "user app on >old")
         let based = try #require(added.updatingBases(from: Users(text: "user app on >own"), at: "a", of: ["a"]))
         #expect(try passwords(based, files: "user app on >own") == "own")
@@ -140,13 +140,13 @@ import Testing
         #expect(try passwords(changes, files: "user app on >old") == "")
     }
 
-    @Test func filesWithoutUsersDoNotOpenAChangedDefault() throws {
+    @Test func changedDefaultUserStillNeedsLoginWhenFilesLoseUsers() throws {
         var changes = UserChanges()
         _ = try changes.apply(.set(name: "default", rules: ["-keys"]), usersFromFiles: Users(text: "user default on >old ~* +@all"))
         #expect(changes.applied(to: .unrestricted).needsLogin)
     }
 
-    @Test func aNewNodeTakesNoSubscriptionBeforeItKnowsItsUsers() throws {
+    @Test func subscribeWaitsUntilUsersAreLoaded() throws {
         let client = try TestClient()
         client.gateway.holdCommandsUntilUsersLoad()
         #expect(try client.ask("SUBSCRIBE", "news") == "")
@@ -154,7 +154,7 @@ import Testing
         #expect(try client.received() == "-NOAUTH its files lack the users\r\n")
     }
 
-    @Test func onlyAFileMayRemoveAnAbsentPassword() throws {
+    @Test func removingAbsentPasswordFailsInCommandButNotInFile() throws {
         let files = try Users(text: "user app on >right <wrong")
         var changes = UserChanges()
         for rules in [["<wrong"], ["!" + String(repeating: "a", count: 64)], ["<right", "<right"], ["nopass", "<right"]] {
@@ -164,7 +164,7 @@ import Testing
         #expect(changes.version == 1)
     }
 
-    @Test func aNewNodeServesNoKeyBeforeItKnowsItsUsers() throws {
+    @Test func keyCommandsWaitUntilUsersAreLoaded() throws {
         let client = try TestClient()
         client.gateway.holdCommandsUntilUsersLoad()
         #expect(try client.ask("PING") == "+PONG\r\n" && client.ask("GET", "a") == "")
@@ -174,7 +174,7 @@ import Testing
         #expect(try client.received().hasPrefix("-NOAUTH") && client.service.requests.isEmpty)
     }
 
-    @Test func aPasswordLeavesTheGatewayOnlyAsItsHash() throws {
+    @Test func gatewayForwardsPasswordOnlyAsHash() throws {
         let client = try TestClient()
         #expect(try client.ask("ACL", "SETUSER", "a", ">") == "+OK\r\n")
         let hash = "#e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"

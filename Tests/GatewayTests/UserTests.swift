@@ -30,7 +30,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         ),
         ("user a off >x reset nopass on +client|list -client", "user a on nopass resetchannels -@all -client"),
     ])
-    func rulesAreThoseOfRedis(rules: String, description: String) throws {
+    func aclListNormalizesRulesAsRedisDoes(rules: String, description: String) throws {
         let users = try Users(text: "# People\n\n\(rules)\r\n")
         let client = try TestClient()
         client.gateway.setUsers(users)
@@ -52,12 +52,12 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         ),
         ("user a #12", 1, "user a: rule 1: a password's hash has 64 digits, 0 to 9 and a to f: SHA-256"),
     ])
-    func whatIsWrongIsSaid(text: String, line: Int, problem: String) throws {
+    func usersFileErrorNamesLineAndProblem(text: String, line: Int, problem: String) throws {
         let error = try #require(throws: UsersFileError.self) { try Users(text: text) }
         #expect(error.lineNumber == line && error.message == problem)
     }
 
-    @Test func nobodyGetsInWithoutAPassword() throws {
+    @Test func commandsRequireAuthentication() throws {
         let client = try client("user alice on >pw ~* +@all")
         let needed = "-NOAUTH Authentication required.\r\n"
         for words in [["GET", "a"], ["PING"], ["MULTI"], ["ACL", "WHOAMI"], ["DECREE", "STATUS"], ["SUBSCRIBE", "x"]] {
@@ -79,7 +79,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
     }
 
     /// An unauthenticated client may send requests large enough to log in, and no larger.
-    @Test func aStrangerCanNotFillTheMemory() throws {
+    @Test func unauthenticatedRequestsHaveSmallSizeLimits() throws {
         #expect(
             try client("user a off").ask("SET", "a", String(repeating: "x", count: 20_000))
                 == "-ERR Protocol error: invalid bulk length\r\n")
@@ -101,7 +101,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         (["FLUSHALL"], "command"),
         (["SET", "b:1", "x"], nil), (["GET", "b:1"], "key"),
     ])
-    func rightsAreChecked(words: [String], denied: String?) throws {
+    func aclChecksCommandsKeysAndChannels(words: [String], denied: String?) throws {
         let client = try client("user a on nopass ~app:* %R~ro:* %W~wo:* &new* +@all -@dangerous (+set ~b:*)")
         _ = try client.ask("AUTH", "a", "")
         try client.send(request(words))
@@ -113,7 +113,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         #expect(denied.map { reply.hasPrefix(texts[$0] ?? "?") } ?? !reply.hasPrefix("-NOPERM"), "\(reply)")
     }
 
-    @Test func aRefusalEndsTheTransaction() throws {
+    @Test func permissionErrorAbortsTransaction() throws {
         let client = try client("user a on nopass ~a +@all\nuser default on nopass ~* &* +@all")
         _ = try client.ask("AUTH", "a", "")
         _ = try client.ask("MULTI")
@@ -126,7 +126,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         #expect(client.service.keyCount == 0)
     }
 
-    @Test func aChangeOfUsersHoldsAtOnce() throws {
+    @Test func userChangeAppliesToOpenConnectionsImmediately() throws {
         let first = try client("user a on nopass ~* +@all\nuser b on nopass ~* +@all")
         let (second, third) = (try TestClient(beside: first), try TestClient(beside: first))
         _ = (try first.ask("AUTH", "a", ""), try second.ask("AUTH", "b", ""))
@@ -137,7 +137,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         #expect(try third.ask("SET", "a", "1") == "+OK\r\n")
     }
 
-    @Test func aPasswordThatNobodyCheckedDoesNotCount() throws {
+    @Test func loginWithoutPasswordCheckEndsOncePasswordIsSet() throws {
         let client = try TestClient()
         #expect(try client.ask("AUTH", "default", "any") == "+OK\r\n")
         client.gateway.setUsers(try Users(text: "user default on >new ~* +@all"))
@@ -145,7 +145,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
     }
 
     /// The leader runs the script, and has to know which user sent it.
-    @Test func aScriptGoesOnItsWayWithItsUser() throws {
+    @Test func scriptIsSentToLeaderWithItsUser() throws {
         let client = try client("user a on nopass ~* +@all -config\nuser default on nopass ~* &* +@all")
         _ = try client.ask("EVAL", "return 1", "0")
         _ = try client.ask("AUTH", "a", "")
@@ -156,12 +156,12 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         #expect(users == [nil, Array("a".utf8)])
     }
 
-    @Test(arguments: ["1", "x"]) func aRequestThatCannotBeParsedStillHasItsKeys(count: String) throws {
+    @Test(arguments: ["1", "x"]) func aclDryRunChecksKeysOfUnparsableRequest(count: String) throws {
         let client = try client("user a on nopass ~a +@all\nuser default on nopass ~* &* +@all")
         #expect(try client.ask("ACL", "DRYRUN", "a", "XREAD", "COUNT", count, "STREAMS", "b", "0").contains("access the 'b' key"))
     }
 
-    @Test func refusalsAreListed() throws {
+    @Test func aclLogListsDeniedRequests() throws {
         let client = try client("user a on nopass ~a +@all\nuser default on nopass ~* &* +@all")
         #expect(
             try client.ask("ACL", "DRYRUN", "a", "GET", "b")

@@ -28,7 +28,7 @@ import Testing
         client.channel.embeddedEventLoop.run()
     }
 
-    @Test func aPipelineKeepsItsOrderAndOthersAreServed() throws {
+    @Test func offloadedPipelineKeepsOrderWhileOtherClientsAreServed() throws {
         try client.send(request("SELECT", "1") + push + request("LLEN", "list") + request("LPOP", "list", "11") + request("PING"))
         #expect(try client.received() == "+OK\r\n" && other.ask("SELECT", "1") == "+OK\r\n" && other.ask("LLEN", "list") == ":0\r\n")
         try work()
@@ -38,7 +38,7 @@ import Testing
         #expect(reply.hasPrefix("*11\r\n$9\r\nelement 1\r\n") && reply.hasSuffix("element 11\r\n+PONG\r\n"))
     }
 
-    @Test func noMessageComesBeforeTheReplyOfTheTransactionThatSubscribes() throws {
+    @Test func messageDoesNotOvertakeOffloadedReplyOfSubscribingExec() throws {
         try client.send(push + Array("MULTI\r\nLRANGE list 0 -1\r\nSUBSCRIBE c\r\nEXEC\r\n".utf8))
         try work()
         #expect(try other.ask("PUBLISH", "c", "news") == ":1\r\n")
@@ -54,7 +54,7 @@ import Testing
         #expect(try client.ask("MGET", "a", "a", "a").hasPrefix("-ERR a reply of 1200"))
     }
 
-    @Test func aClientThatHasClosedItsSideIsAnswered() throws {
+    @Test func halfClosedClientGetsRepliesToOffloadedRequests() throws {
         try client.send(push + push)
         client.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         try work()
@@ -62,7 +62,7 @@ import Testing
         #expect(try client.received() == ":12\r\n:24\r\n" && !client.isConnected)
     }
 
-    @Test func rightsCountAsOfTheEndOfParsing() throws {
+    @Test func permissionsAreCheckedAfterOffloadedParsing() throws {
         client.gateway.setUsers(try Users(text: "user default on nopass ~* +@all"))
         try client.send(push + request("LLEN", "list"))
         client.gateway.setUsers(try Users(text: "user default on nopass ~* +@all -rpush"))
@@ -71,7 +71,7 @@ import Testing
         #expect(reply.hasPrefix("-NOPERM") && reply.hasSuffix("\r\n:0\r\n"))
     }
 
-    @Test func aChangeDuringEncodingInvalidatesBehindTheReply() throws {
+    @Test func changeDuringEncodingIsInvalidatedAfterReply() throws {
         try client.send(request("HELLO", "3") + request("CLIENT", "TRACKING", "ON") + push)
         try work()
         _ = try client.received()
@@ -81,7 +81,7 @@ import Testing
         #expect(try client.received().hasSuffix("element 12\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$4\r\nlist\r\n"))
     }
 
-    @Test func aChangeInvalidatesBehindAReplyThatWaitsForALongOne() throws {
+    @Test func invalidationFollowsReplyQueuedBehindOffloadedReply() throws {
         try client.send(request("HELLO", "3") + request("CLIENT", "TRACKING", "ON") + push + request("SET", "k", "old"))
         try work()
         _ = try client.received()
@@ -99,7 +99,7 @@ import Testing
         #expect(try client.received().hasSuffix("element 12\r\n+PONG\r\n"))
     }
 
-    @Test func aFullWorkerLeavesTheRestToTheEventLoop() throws {
+    @Test func eventLoopEncodesRepliesWhenWorkerIsFull() throws {
         try client.send(push)
         try work()
         try client.send((1...40).flatMap { _ in request("LRANGE", "list", "0", "-1") })

@@ -53,7 +53,7 @@ import Testing
             ("GET /\(String(repeating: "x", count: 20_000)) HTTP/1.1\r\n", "431", "a request may have 16384 bytes\n"),
             ("GET / HTTP/1.1\r\nHost: h\r\nA: \(String(repeating: "x", count: 20_000))", "431", "a request may have 16384 bytes\n"),
         ])
-    func whateverElseGetsOneLineAndTheConnectionEnds(request: String, status: String, line: String) async throws {
+    func invalidRequestGetsOneLineErrorAndIsClosed(request: String, status: String, line: String) async throws {
         try await Self.withServer { address in
             let text = try await exchange(request, address)
             #expect(text.hasPrefix("HTTP/1.1 \(status) ") && text.hasSuffix("\r\n\r\n\(line)"), "\(text)")
@@ -71,7 +71,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func furtherConnectionsAreRefusedWithOneLine() async throws {
+    @Test(.timeLimit(.minutes(1))) func connectionsAboveLimitAreRefusedWithOneLine() async throws {
         var limits = HTTPLimits()
         limits.connectionsMax = 0
         try await Self.withServer(limits) { address in
@@ -80,7 +80,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func aTakenPortIsNamed() async throws {
+    @Test(.timeLimit(.minutes(1))) func listenErrorNamesPortInUse() async throws {
         try await Self.withServer { address in
             let other = HTTPServer()
             let respond: HTTPServer.Respond = { [eventLoop = other.eventLoop] _ in eventLoop.makeSucceededFuture(.line("")) }
@@ -90,7 +90,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func aDocumentIsFetchedOrTheReasonIsGiven() async throws {
+    @Test(.timeLimit(.minutes(1))) func fetchReturnsDocumentOrReasonForFailure() async throws {
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         try await Self.withServer { address in
             let document = try await HTTPFetch.get("/a", from: address, within: .seconds(10), on: eventLoop).get()

@@ -21,7 +21,7 @@ struct HandWrittenTests {
         #expect(verdict.isNotLinearizable == !linearizable, "\(verdict)", sourceLocation: location)
     }
 
-    @Test func nothingAtAllIsLinearizable() {
+    @Test func historyWithoutCompletedCallsIsLinearizable() {
         expect([], linearizable: true)
         expect([call(1, 0, .set("x"))], linearizable: true)
     }
@@ -31,19 +31,19 @@ struct HandWrittenTests {
         expect([call(1, 0, 1, .set("x"), .done), call(2, 2, 3, .get, .value(nil))], linearizable: false)
     }
 
-    @Test func aReadDuringAWriteSeesEither() {
+    @Test func readDuringWriteSeesOldOrNewValue() {
         for value in [nil, "x"] {
             expect([call(1, 0, 9, .set("x"), .done), call(2, 2, 3, .get, .value(value))], linearizable: true)
         }
     }
 
-    @Test func twoReadsDuringAWriteDoNotGoBack() {
+    @Test func readsDuringWriteCannotSeeNewThenOldValue() {
         let write = call(1, 0, 9, .set("x"), .done)
         expect([write, call(2, 1, 2, .get, .value(nil)), call(3, 3, 4, .get, .value("x"))], linearizable: true)
         expect([write, call(2, 1, 2, .get, .value("x")), call(3, 3, 4, .get, .value(nil))], linearizable: false)
     }
 
-    @Test func callsThatTouchAreConcurrent() {
+    @Test func callInvokedAtAnothersReturnTimeIsConcurrent() {
         expect([call(1, 0, 5, .set("x"), .done), call(2, 5, 6, .get, .value(nil))], linearizable: true)
     }
 
@@ -72,7 +72,7 @@ struct HandWrittenTests {
         expect(calls + [call(2, 2, 9, .set("z"), .done), call(4, 3, 8, .set("x"), .done)], linearizable: true)
     }
 
-    @Test func aCompareAndSetIsWonOnce() {
+    @Test func onlyOneConcurrentCompareAndSetSucceeds() {
         let calls = [
             call(1, 0, 1, .set("x"), .done), call(2, 2, 9, .setIfEqual(expected: "x", "y"), .applied(true)),
         ]
@@ -80,7 +80,7 @@ struct HandWrittenTests {
         expect(calls + [call(3, 3, 8, .setIfEqual(expected: "x", "z"), .applied(true))], linearizable: false)
     }
 
-    @Test func anAbsentKeyIsTakenOnce() {
+    @Test func onlyOneConcurrentSetIfAbsentSucceeds() {
         let taken = call(1, 0, 9, .setIfAbsent("x"), .applied(true))
         expect([taken, call(2, 1, 8, .setIfAbsent("y"), .applied(false))], linearizable: true)
         expect([taken, call(2, 1, 8, .setIfAbsent("y"), .applied(true))], linearizable: false)
@@ -88,7 +88,7 @@ struct HandWrittenTests {
             [taken, call(2, 1, 8, .setIfAbsent("y"), .applied(true)), call(3, 2, 7, .delete, .applied(true))], linearizable: true)
     }
 
-    @Test func anIncrementCountsOnce() {
+    @Test func unknownIncrementCountsAtMostOnce() {
         let unknown = call(1, 0, .increment(by: 1))
         expect([unknown, call(2, 1, 2, .increment(by: 1), .integer(2))], linearizable: true)
         expect([unknown, call(2, 1, 2, .increment(by: 1), .integer(1)), call(2, 3, 4, .get, .value("2"))], linearizable: true)
@@ -102,7 +102,7 @@ struct HandWrittenTests {
         expect(appends + [call(3, 10, 11, .get, .value("yyx"))], linearizable: false)
     }
 
-    @Test func keysAreJudgedOneByOne() {
+    @Test func eachKeyIsCheckedSeparately() {
         let verdicts = Checker(KeyModel()).check([
             (key: "b", call: call(1, 0, 1, .set("x"), .done)), (key: "a", call: call(1, 2, 3, .get, .value("x"))),
         ])
@@ -128,7 +128,7 @@ struct HandWrittenTests {
     }
 
     /// Twenty appends have too many orders to try them all.
-    @Test func whatIsReadLaterSettlesWhichAppendsHaveHappened() {
+    @Test func laterReadsPruneSearchOverUnknownAppends() {
         let unknown = (0..<20).map { call($0, 0, .append("(\($0))")) }
         let reads = [call(20, 10, 11, .get, .value("(3)")), call(21, 12, 13, .get, .value("(3)(7)"))]
         #expect(Checker(KeyModel(), stepsMax: 100).check(unknown + reads).isLinearizable)
@@ -139,7 +139,7 @@ struct HandWrittenTests {
         }
     }
 
-    @Test func aSearchThatIsTooLongIsGivenUp() {
+    @Test func searchGivesUpAtStepLimit() {
         let calls = (0..<12).map { call($0, 0, 100, .increment(by: Int64($0)), .integer(1)) }
         let verdict = Checker(KeyModel(), stepsMax: 5).check(
             calls.map { call($0.process, 0, $0.input) } + [call(1, 5, 6, .get, .value("?"))])

@@ -29,7 +29,7 @@ struct JepsenHistoryTests {
         #expect(verdict.isNotLinearizable == !isLinearizable, "\(file): \(verdict)")
     }
 
-    @Test func aHistoryIsReadLineByLine() throws {
+    @Test func jepsenLogIsParsedIntoCalls() throws {
         let history = try JepsenHistory(
             parsing: """
                 INFO  jepsen.util - 0\t:invoke\t:write\t4
@@ -61,7 +61,7 @@ struct JepsenHistoryTests {
         ("nonsense", .malformed(line: 1)),
         ("INFO - 0\t:invoke\t:cas\t[1]", .malformed(line: 1)),
     ])
-    func aLineThatMakesNoSenseIsNamed(text: String, failure: JepsenHistory.Failure) {
+    func parseErrorNamesTheBadLine(text: String, failure: JepsenHistory.Failure) {
         #expect(throws: failure) { try JepsenHistory(parsing: text) }
     }
 }

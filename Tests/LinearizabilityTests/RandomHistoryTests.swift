@@ -96,7 +96,7 @@ struct LargeHistoryTests {
         #expect(verdict.isLinearizable, "\(verdict)")
     }
 
-    @Test func unknownWritesThatNobodySawCostNothing() {
+    @Test func unobservedUnknownWritesDoNotExhaustStepLimit() {
         var calls = (0..<300).map { call(1_000 + $0, UInt64($0), .set("unseen \($0)")) }
         for round in 0..<1_000 as Range<UInt64> {
             let time = 1_000 + 10 * round

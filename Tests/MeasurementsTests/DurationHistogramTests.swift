@@ -21,7 +21,7 @@ import Testing
         #expect(DurationHistogram().quantile(0.99) == nil)
     }
 
-    @Test func aDifferenceHoldsOnlyWhatCameLater() {
+    @Test func differenceContainsOnlyLaterSamples() {
         let earlier = histogram([1, 1, 30])
         var later = earlier
         later.add(histogram([30]))

@@ -2,7 +2,7 @@ import DecreeMeasurements
 import Testing
 
 @Suite struct MetricsTextTests {
-    @Test func valuesStandWithTheirDescriptionAndLabels() {
+    @Test func metricsAreWrittenWithEscapedHelpAndLabels() {
         var metrics = MetricsText()
         metrics.counter("reads_total", "Reads\nand \\ more.", 12)
         metrics.gauge("age_seconds", "Age.", [.init(0.5, ("of", "a \"b\" \\ \n")), .init(-1, ("of", "c"), ("and", "d"))])
@@ -20,7 +20,7 @@ import Testing
                 """#)
     }
 
-    @Test func eachBucketOfAHistogramHoldsTheSmallerOnes() {
+    @Test func histogramBucketsAreCumulative() {
         var durations = DurationHistogram()
         for milliseconds: Int64 in [1, 2, 60_000] { durations.add(nanoseconds: milliseconds * 1_000_000) }
         var metrics = MetricsText()

@@ -53,14 +53,14 @@ import Testing
     }
 
     @Test(arguments: [(27_000, 3, ["warning: D3 (dc3) is 27 s behind in shard1."]), (9000, 3, []), (27_000, 9, [])])
-    func aFollowerThatIsLongBehindNeedsAnOperator(milliseconds: Int, applied: Int, expected: [String]) throws {
+    func followerLaggingForLongGetsWarning(milliseconds: Int, applied: Int, expected: [String]) throws {
         let follower = #"{"node": "dc3", "acknowledgedUpTo": 3, "appliedUpTo": 3, "lag": 6, "lagMilliseconds": \#(milliseconds)}"#
         let leader = status("dc1", role: "leader").replacing(#""followers": []"#, with: #""followers": [\#(follower)]"#)
         let late = status("dc3", role: "follower").replacing(#""appliedUpTo": 9"#, with: #""appliedUpTo": \#(applied)"#)
         #expect(try findings([leader, status("dc2", role: "follower"), late]) == expected)
     }
 
-    @Test(arguments: [false, true], [0, 9]) func theAdviceForALostReplicaFitsTheSetting(isAutomatic: Bool, slot: Int) throws {
+    @Test(arguments: [false, true], [0, 9]) func lostReplicaAdviceDependsOnAutomaticReplacement(isAutomatic: Bool, slot: Int) throws {
         let members = [status("dc1", role: "leader"), status("dc2", role: "follower")].map {
             $0.replacing(#""clients""#, with: #""replacesAutomatically": \#(isAutomatic), "clients""#)
         }
@@ -71,7 +71,7 @@ import Testing
 
     /// The source's leader reports the move. Here one shard plays both the source and the receiver.
     @Test(arguments: [("handingOver", "the move is stuck"), ("finished", "replicas were lost"), ("copying", "neither serves nor sends")])
-    func aLeaderWithoutItsKeysIsAFailure(stage: String, cause: String) throws {
+    func leaderAwaitingKeysIsReportedAsFailure(stage: String, cause: String) throws {
         let more = #""awaitsKeysFrom": "shard1", "keyMoves": [{ "shard": "shard1", "stage": "\#(stage)", "copiedCount": 1 }],"#
         let found = try findings([
             status("dc1", role: "leader", more: more), status("dc2", role: "follower"), status("dc3", role: "follower"),
@@ -85,7 +85,7 @@ import Testing
         #expect([now - 5000, now + 5000, now + 86_400_000].map { BackupAge(until: $0, now: now)?.milliseconds } == [5000, 0, nil])
     }
 
-    @Test func oneWrongClockNeitherDatesNorAgesABackup() throws {
+    @Test func backupAgeIgnoresNodeWithWrongClock() throws {
         let answers = try [("dc1", 9000, 1), ("dc2", 1000, 500), ("dc3", 1001, 501)].map { node, clock, age in
             let fields = #""clockMilliseconds": \#(clock), "backupAgeSeconds": \#(age), "clients""#
             let report = Data(status(node, role: "follower").replacing(#""clients""#, with: fields).utf8)
@@ -104,7 +104,7 @@ import Testing
         #expect(found.map { $0.contains("--salvage") } == [true])
     }
 
-    @Test func aFetchWithoutALeaderMayNeedASalvage() throws {
+    @Test func snapshotFetchWithoutLeaderAdvisesSalvage() throws {
         let fetching = #""fetching": { "slot": 0, "storedBytes": 0, "byteCount": 0 },"#
         let reports = (1...3).map { status("dc\($0)", role: "follower", leader: nil, more: $0 == 1 ? fetching : "") }
         #expect(try findings(reports, withAdvice: true).contains { $0.contains("Saving the only copy") })
@@ -116,19 +116,19 @@ import Testing
         #expect(found == ["warning: D3 (dc3) checks its replica of shard1: step 2 of 4."])
     }
 
-    @Test func aHealthyClusterHasNone() throws {
+    @Test func healthyClusterHasNoFindings() throws {
         let reports = [status("dc1", role: "leader"), status("dc2", role: "follower"), status("dc3", role: "follower")]
         #expect(try findings(reports) == [])
     }
 
-    @Test(arguments: ["0123456789abcdef", "1"]) func aNewReplicaIsLostBeforeItKnowsThat(member: String) throws {
+    @Test(arguments: ["0123456789abcdef", "1"]) func replicaWithOtherIncarnationThanMemberIsReportedLost(member: String) throws {
         let members = #""members": [{ "node": "dc3", "incarnation": "\#(member)", "isVoter": true }],"#
         let reports = [status("dc1", role: "leader", more: members), status("dc2", role: "follower"), status("dc3", role: "unborn")]
         let expected = member == "1" ? ["warning: D3 (dc3) has lost its replica of shard1, which does not vote any more."] : []
         #expect(try findings(reports) == expected)
     }
 
-    @Test func aTimeAheadOfMostClocksIsNamed() throws {
+    @Test func shardTimeAheadOfMostClocksIsReported() throws {
         func found(_ leads: Int...) throws -> [String] {
             let reports = zip(1...3, leads).map {
                 status("dc\($0)", role: $0 == 1 ? "leader" : "follower", more: "\"clockLeadMilliseconds\": \($1),")
@@ -139,7 +139,7 @@ import Testing
         #expect(try found(0, 60_000, 60_010).first?.hasPrefix("warning: The time of shard1 is 60 s ahead of the nodes' clocks") == true)
     }
 
-    @Test func theWorstComesFirst() throws {
+    @Test func findingsAreSortedBySeverity() throws {
         let alone = status("dc3", role: "follower", leader: nil)
         #expect(
             try findings([nil, nil, alone], downSince: ["dc1": "noon", "dc2": "one"]) == [
@@ -159,7 +159,7 @@ import Testing
         #expect(found[0].hasSuffix("shard1, shard2, shard3 and 197 more."))
     }
 
-    @Test func aReplacementIsAdvisedOnlyBesideAMajority() throws {
+    @Test func replaceIsAdvisedOnlyWhileMajorityRemains() throws {
         let lost = status("dc3", role: "stranger", leader: nil)
         let beside = try findings([status("dc1", role: "leader"), status("dc2", role: "follower"), lost], withAdvice: true)
         #expect(beside.count == 1 && beside[0].contains("decree replace"))
@@ -169,19 +169,19 @@ import Testing
         #expect(without[0].contains("decree recover --endpoint h:1") && !without[0].contains("decree replace"))
     }
 
-    @Test func aLeaderThatIsNotReadCountsOnlyWhileItsFollowersReachIt() throws {
+    @Test func silentLeaderIsFailureOnlyIfFollowersCannotReachIt() throws {
         #expect(try !findings([nil, nil, status("dc3", role: "follower")])[0].hasPrefix("failure"))
         #expect(try findings([nil, nil, status("dc3", role: "follower", paths: ["dc1": "down"])])[0].hasPrefix("failure"))
     }
 
-    @Test func aBrokenLinkIsNotBlamedOnThePortAlone() throws {
+    @Test func brokenLinkAdviceMentionsPortAndMTU() throws {
         let reports = [
             status("dc1", role: "leader", paths: ["dc2": "down"]), status("dc2", role: "follower"), status("dc3", role: "follower"),
         ]
         #expect(try findings(reports, withAdvice: true).contains { $0.contains("peer port") && $0.contains("MTU") })
     }
 
-    @Test func aStallIsTheCauseOfAMissingLeader() throws {
+    @Test func stallIsReportedAsCauseOfMissingLeader() throws {
         let stall = #""stall": "a reader, process 7 (sqlite3), keeps a transaction open on ledger.sqlite","#
         let reports = ["dc1", "dc2", "dc3"].map { status($0, role: "follower", leader: nil, more: $0 == "dc1" ? stall : "") }
         #expect(
@@ -225,7 +225,7 @@ import Testing
                 == "failure: shard1 can't write: its majority needs the hung disk of dc2 or dc3.")
     }
 
-    @Test func leadershipThatDoesNotSettleIsNamed() throws {
+    @Test func unstableLeadershipIsReported() throws {
         let leader = status("dc1", role: "leader", more: #""slowsWritesFor": "dc3", "recentElections": 7, "handoverDelaySeconds": 30,"#)
         #expect(
             try findings([leader, status("dc2", role: "follower", more: #""timeoutFactor": 4,"#), status("dc3", role: "follower")]) == [
@@ -245,7 +245,7 @@ import Testing
     }
 
     /// Moving all directories away would lose the keys of the other shard.
-    @Test(arguments: [false, true]) func aShardThatCannotBeginBesideAnotherIsCalledOff(hasOtherShard: Bool) throws {
+    @Test(arguments: [false, true]) func failedBootstrapAdvisesCancellingSplitIfOtherShardsExist(hasOtherShard: Bool) throws {
         let reports = try zip(["dc1", "dc2", "dc3"], ["unborn", "stranger", "stranger"]).map { node, role in
             let report = status(node, role: role, leader: nil)
             let serving = status(node, role: node == "dc1" ? "leader" : "follower").replacing("shard1", with: "shard2")
@@ -258,7 +258,7 @@ import Testing
         #expect(finding.contains("move the data directory of each away") != hasOtherShard)
     }
 
-    @Test func readyIsWhoReachesTheLeaderAndIsCurrent() throws {
+    @Test func nodeIsReadyIfItReachesLeaderAndIsCurrent() throws {
         let fresh = #""stalenessMilliseconds": 100,"#
         #expect(try missing(status("dc1", role: "leader")) == [])
         #expect(try missing(status("dc2", role: "follower", more: fresh)) == [])
@@ -275,7 +275,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [true, false]) func theHTTPPortsStatusNamesNoLockedKey(keepingRanges: Bool) throws {
+    @Test(arguments: [true, false]) func httpStatusOmitsNamesOfLockedKeys(keepingRanges: Bool) throws {
         let waiting = #""undecided": [{"id": "7", "participants": ["s2"], "waitingFor": [], "keys": ["card:4111"], "ageSeconds": 3}],"#
         let full = status("dc1", role: "leader", more: waiting)
         #expect(try findings([full]).joined().contains("for 3 s, with locks on card:4111."))

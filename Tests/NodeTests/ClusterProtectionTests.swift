@@ -5,7 +5,7 @@ import Testing
     private let all = ["a", "b", "c"]
     private let open = ClusterProtection(isInForce: false)
 
-    @Test func protectionComesIntoForceWithAMajority() {
+    @Test func protectionStartsOnceMajorityIsProtected() {
         let first = open.adding("a", of: all)
         #expect(!first.isInForce)
         #expect(!first.adding("a", of: all).isInForce)
@@ -16,13 +16,13 @@ import Testing
         #expect(open.adding("a", of: ["a"]).adding("b", of: all + ["d", "e"]).isInForce)
     }
 
-    @Test func removedNodesDoNotCount() { #expect(!open.adding("gone", of: all + ["gone"]).adding("a", of: all).isInForce) }
+    @Test func removedNodesDoNotCountTowardProtection() { #expect(!open.adding("gone", of: all + ["gone"]).adding("a", of: all).isInForce) }
 
-    @Test func oneNodeThatGoesBackToAnOpenFileEndsNoProtection() {
+    @Test func protectionStaysWhenOneNodeRevertsToOpenFile() {
         #expect(all.reduce(open) { $0.adding($1, of: all) }.releasing("a", of: all).isInForce)
     }
 
-    @Test func theRemainingNodesDoNotUndoARelease() {
+    @Test func minorityCannotRestoreReleasedProtection() {
         let released = all.reduce(open) { $0.adding($1, of: all) }.releasing("a", of: all).releasing("c", of: all)
         #expect(!released.adding("b", of: all).isInForce)
         #expect(released.adding("a", of: all).isInForce)

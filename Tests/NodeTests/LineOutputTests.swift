@@ -42,7 +42,7 @@ private final class Pipe {
         LineOutput(descriptor: pipe.writer) { "lost \($0): \($1)" }
     }
 
-    @Test(.timeLimit(.minutes(1))) func aReaderThatIsStuckKeepsNobodyWaiting() throws {
+    @Test(.timeLimit(.minutes(1))) func stuckReaderDropsLinesInsteadOfBlockingWriter() throws {
         let pipe = try Pipe()
         let output = output(pipe)
         let (count, line) = (5000, String(repeating: "x", count: 1000))
@@ -56,7 +56,7 @@ private final class Pipe {
         #expect(pipe.lines(through: "again") == ["again"])
     }
 
-    @Test(.timeLimit(.minutes(1))) func whatAReaderMissedIsCountedWhenThereIsOneAgain() throws {
+    @Test(.timeLimit(.minutes(1))) func lostLinesAreCountedWhenReaderReturns() throws {
         let pipe = try Pipe()
         let output = output(pipe)
         output.write("before")

@@ -5,11 +5,11 @@ import Testing
     @Test(arguments: [
         (1_048_576, 1, 10_000), (10_368, 1, 10_000), (10_367, 1, 9_999), (4096, 2, 3712), (1024, 1, 656), (1024, 60, 256), (3, 1, 1),
     ])
-    func clientsGetWhatFilesAndPeersLeave(limit: Int, shards: Int, clients: Int) {
+    func clientLimitLeavesDescriptorsForFilesAndPeers(limit: Int, shards: Int, clients: Int) {
         #expect(OpenFiles(limit: limit).clientsMax(shards: shards, atMost: 10_000) == clients)
     }
 
-    @Test func monitoringHasFilesOfItsOwn() {
+    @Test func clientLimitLeavesDescriptorsForMonitoring() {
         #expect(OpenFiles(limit: 4096).clientsMax(shards: 2, monitoring: 80, atMost: 10_000) == 3632)
     }
 }

@@ -23,14 +23,14 @@ import Testing
         return PasswordGuard(cluster, login: login).refusal(ofLoading: files, over: current ?? closed) != nil
     }
 
-    @Test func theOnlyPasswordStaysWithoutConsent() throws {
+    @Test func aclLoadDropsPasswordOnlyIfLoginRuleAllows() throws {
         let open = try Users(text: "user default on nopass +@all")
         #expect(try [refuses(.unrestricted), refuses(open)] == [true, true])
         #expect(try [refuses(.unrestricted, login: .followsFiles), refuses(open, login: .followsFiles)] == [true, false])
         #expect(try [refuses(.unrestricted, login: .mayBeOpen), refuses(open, login: .mayBeOpen)] == [false, false])
     }
 
-    @Test func aLoadThatOpensNothingIsAllowed() throws {
+    @Test func aclLoadThatExposesNothingIsAllowed() throws {
         #expect(try !refuses(closed))
         #expect(try !refuses(.unrestricted, over: .unrestricted))
         #expect(try !refuses(.unrestricted, host: "127.0.0.1"))

@@ -41,7 +41,7 @@ import Testing
         #expect(blockers.isEmpty == inService, "\(blockers)", sourceLocation: location)
     }
 
-    @Test mutating func eachReplicaHasToVoteAndCatchUp() {
+    @Test mutating func nodeIsInServiceOnlyIfAllReplicasVoteAndAreCurrent() {
         let healthy = status
         let faults: [(inout StatusDocument) -> Void] = [
             { $0.shards[1].role = "stranger" }, { $0.shards[1].incarnation = "2" }, { $0.shards[1].members?[0].isVoter = false },
@@ -58,7 +58,7 @@ import Testing
         expect(inService: true)
     }
 
-    @Test mutating func aLostShardCountsOnlyOnceItIsBack() {
+    @Test mutating func lostShardBlocksServiceOnlyOnceItAnswersAgain() {
         status.shards[0].role = "stranger"
         status.shards[0].leader = nil
         status.peers[1].path = "down"
@@ -66,7 +66,7 @@ import Testing
         expect(inService: false)
     }
 
-    @Test(arguments: [false, true]) mutating func onlyAVoterTakesASilentShardForLostAtOnce(votes: Bool) {
+    @Test(arguments: [false, true]) mutating func voterIgnoresSilentShardImmediatelyAndNonVoterLater(votes: Bool) {
         status.shards[0].members?[0].isVoter = votes
         status.shards[0].stalenessMilliseconds = nil
         expect(inService: false)
@@ -76,7 +76,7 @@ import Testing
         expect(inService: true, silent: ["a"])
     }
 
-    @Test mutating func lagCountsAgainAfterTheNodeWasCutOff() {
+    @Test mutating func lagBlocksServiceAgainAfterNodeWasCutOff() {
         expect(inService: true)
         status.shards[0].stalenessMilliseconds = 6000
         expect(inService: true)
@@ -84,7 +84,7 @@ import Testing
         expect(inService: false)
     }
 
-    @Test mutating func anOlderCopyCountsAtAnyTime() {
+    @Test mutating func rolledBackReplicaBlocksServiceAtAnyTime() {
         expect(inService: true)
         status.shards[0].olderCopy = "dc1 remembers more"
         expect(inService: false)
@@ -107,7 +107,7 @@ import Testing
         expect(inService: true)
     }
 
-    @Test mutating func aNodeThatIsAddedIsNotAwaited() {
+    @Test mutating func newlyAddedPeerDoesNotBlockService() {
         status.uptimeSeconds = 1
         var added = status.peers.removeLast()
         expect(inService: true)
@@ -116,7 +116,7 @@ import Testing
         expect(inService: true)
     }
 
-    @Test mutating func aSplitThatWaitsCountsOnlyDuringTheStart() {
+    @Test mutating func pendingSplitBlocksServiceOnlyInFirstMinute() {
         status.shards[1].role = "unborn"
         status.shards[1].leader = nil
         status.uptimeSeconds = 59

@@ -22,7 +22,7 @@ import Testing
         return "cluster: c\nnodes:\n\(nodes.joined())shards:\n\(shards.joined())"
     }
 
-    @Test func theInstalledClusterFileIsSound() throws {
+    @Test func packagedClusterFilePassesCheck() throws {
         let package = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
         let path = package.appendingPathComponent("packaging/cluster.yaml").path
         let findings = StartCheck(configurationPath: path, nodeName: nil, directory: nil).findings
@@ -37,12 +37,12 @@ import Testing
         #expect(try check(cluster(["A", "B", "C"], ["*"])).findings == [])
     }
 
-    @Test func aDatacenterThatNoShardCanDoWithoutIsNamed() throws {
+    @Test func datacenterWithMajorityOfNodesIsReported() throws {
         #expect(try check(cluster(["A", "B", "B"], ["*"])).findings == ["note     without B no shard works: it has 2 of 3 nodes"])
         #expect(try check(cluster(["A", "A", "A"], ["*"])).findings == [], "one datacenter is a choice")
     }
 
-    @Test func whatIsWrongWithTheFileIsOneLine() throws {
+    @Test func clusterFileErrorIsOneFinding() throws {
         let (findings, code) = try check(cluster(["A"], ["a"]))
         #expect(findings.count == 1 && findings[0].hasPrefix("PROBLEM  FILE:5: shards.s0.keys: 'a' is no range of keys"), "\(findings)")
         #expect(code == 78)
@@ -62,7 +62,7 @@ import Testing
         return check.findings.filter { $0.severity != .intact }.map { $0.description.replacing(folder, with: "") }
     }
 
-    @Test(arguments: ["", "# later\n", "user a off >secret\n"]) func usersThatLetNobodyInAreNamed(users: String) async throws {
+    @Test(arguments: ["", "# later\n", "user a off >secret\n"]) func usersFileWithoutUsableLoginIsReported(users: String) async throws {
         #expect(try await accessFindings("users-file: u", ["u": users]).map { $0.prefix(30) } == ["note     u: no user can log in"])
     }
 
@@ -72,13 +72,13 @@ import Testing
         ("user a on >secret\u{A0}~*", "", "note     u:1: has a no-break space (U+00A0) in column 18"),
         ("user\u{A0}a on >secret", "", "PROBLEM  u:1: has a no-break space (U+00A0) in column 5"),
     ])
-    func whatAnEditorHidesIsNamed(users: String, password: String, start: String) async throws {
+    func invisibleCharactersInUsersAndPasswordsAreReported(users: String, password: String, start: String) async throws {
         let findings = try await accessFindings("users-file: u", ["u": users, "p": password])
         #expect(findings.contains { $0.hasPrefix(start) }, "\(findings)")
         #expect(!findings.joined().contains("secret"))
     }
 
-    @Test(arguments: ["true", "false", "on", "none"]) func aSwitchIsNoPathUnlessItExists(word: String) async throws {
+    @Test(arguments: ["true", "false", "on", "none"]) func booleanWordIsRefusedAsPathUnlessFileExists(word: String) async throws {
         for (field, subject) in [("tls", "folder of the certificates"), ("users-file", "file of the users")] {
             let expected = "PROBLEM  c: \(field): '\(word)' is no path: name the \(subject), or leave the field out"
             #expect(try await accessFindings("\(field): \(word)") == [expected])
@@ -86,7 +86,7 @@ import Testing
         #expect(try await accessFindings("users-file: \(word)", [word: "user a on nopass"]) == [])
     }
 
-    @Test func aNodeMakesOnlyItsOwnDirectory() throws {
+    @Test func missingParentOfDataDirectoryIsReported() throws {
         let (findings, code) = try check(cluster(["A"], ["*"]), node: "n0", data: "/nowhere/n0")
         #expect(findings.contains("PROBLEM  /nowhere is missing: make it first, since a node makes only its own directory"), "\(findings)")
         #expect(code == 74)

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct TrafficHistoryTests {
     /// The sample at 9 s comes from a cached report, and that at 20 s is left out.
-    @Test func aSteadyLoadHasOneRateWheneverItIsSampled() {
+    @Test func steadyLoadHasSameRateAtIrregularSampleTimes() {
         var (history, metrics) = (TrafficHistory(), CommandLatencyMetrics(shardCount: 1))
         for second in 0...25 {
             if [0, 5, 9, 15, 25].contains(second) { history.add(metrics, at: .uptimeNanoseconds(0) + .seconds(Int64(second))) }

@@ -34,7 +34,7 @@ private let n5 = NodeID(rawValue: 5)
         if fixture[n5].awaitsSnapshot != nil { fixture.install(from: n2, at: n5) }
     }
 
-    @Test(arguments: [false, true]) func aMemberThatWasAwayFollowsANewOne(isRestarted: Bool) throws {
+    @Test(arguments: [false, true]) func returningMemberFollowsLeaderThatJoinedMeanwhile(isRestarted: Bool) throws {
         var fixture = try makeBench()
         try replace(n3, underLeader: n1, &fixture)
         try fixture.elect(n3, losing: isAway)
@@ -48,7 +48,7 @@ private let n5 = NodeID(rawValue: 5)
     }
 
     /// n5 knows none of the current members. Their logs begin with snapshots, so it needs one too.
-    @Test func aMemberComesBackAmongNewOnesOnly() throws {
+    @Test func returningMemberCatchesUpAfterAllOthersWereReplaced() throws {
         var fixture = try makeBench()
         for (lost, leader) in [(2, 1), (3, 1), (4, 1), (1, 2)] as [(UInt16, UInt16)] {
             try replace(NodeID(rawValue: lost), underLeader: NodeID(rawValue: leader), &fixture)
@@ -62,7 +62,7 @@ private let n5 = NodeID(rawValue: 5)
     }
 
     /// n5's vote is needed: of the others, only an old and a new member are left, and only the new one becomes a candidate.
-    @Test func aMemberThatWasAwayVotesForANewOne() throws {
+    @Test func returningMemberVotesForCandidateThatJoinedMeanwhile() throws {
         var fixture = try makeBench()
         try replace(n3, underLeader: n1, &fixture)
         let isDead: (Envelope) -> Bool = { ![n2, n3, n5].contains($0.to.node) || ![n2, n3, n5].contains($0.from.node) }
@@ -80,7 +80,7 @@ private let n5 = NodeID(rawValue: 5)
 
     /// n5 votes according to the configurations that it knows to be chosen. Until it has the missing slots, it only fetches them from the
     /// unknown leader.
-    @Test func whoIsOnlyHeardOfDoesNotLead() throws {
+    @Test func memberFetchesFromUnknownLeaderBeforeFollowingIt() throws {
         var fixture = try makeBench()
         try replace(n3, underLeader: n1, &fixture)
         try fixture.elect(n3, losing: isAway)
@@ -98,7 +98,7 @@ private let n5 = NodeID(rawValue: 5)
     }
 
     /// Two groups may have been bootstrapped from the same cluster file, one after the other. A member must not learn from the other group.
-    @Test func aNewerConfigurationWithoutThisLifeTeachesNothing() throws {
+    @Test func memberIgnoresChosenEntriesFromAnotherGroup() throws {
         var fixture = try makeBench()
         let stray = ReplicaIdentity(node: n3, incarnation: Incarnation(rawValue: 77), boot: Boot(rawValue: 1))
         let entry = Entry(ballot: Ballot(round: 9, node: n3), stamp: .zero, content: .command([1]))

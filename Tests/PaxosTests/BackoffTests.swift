@@ -4,7 +4,7 @@ import Testing
 @Suite struct BackoffTests {
     private func at(_ seconds: Int64) -> Instant { .zero + .milliseconds(seconds * 1000) }
 
-    @Test func failuresDoubleTheFactorAndCalmHalvesIt() {
+    @Test func backoffDoublesOnFailureAndHalvesOverTime() {
         var factor = BackoffFactor.timeouts
         let rising = (0..<5).map { _ in
             factor.recordFailure(at: at(1))
@@ -14,7 +14,7 @@ import Testing
         #expect([5, 6, 11, 16, 100].map { factor.value(at: at($0)) } == [8, 4, 2, 1, 1])
     }
 
-    @Test func theFactorSettlesAtWhatIsNeeded() {
+    @Test func backoffSettlesAtThePowerOfTwoThatIsNeeded() {
         var factor = BackoffFactor.timeouts
         for second: Int64 in 0..<20 { factor.recordFailure(needing: 3, at: at(second)) }
         #expect(factor.value(at: at(20)) == 4)
@@ -40,7 +40,7 @@ import Testing
         return fixture
     }
 
-    @Test func aPreferredLeaderThatKeepsFailingGetsLeadershipEverMoreRarely() throws {
+    @Test func flappingPreferredLeaderRegainsLeadershipLessOften() throws {
         var fixture = try preferringFirst()
         #expect(try flap(&fixture, seconds: 150) >= 5)
         #expect(try flap(&fixture, seconds: 100) <= 2)
@@ -48,7 +48,7 @@ import Testing
         #expect(fixture[n1].leads != nil)
     }
 
-    @Test func aRestartEndsTheWaitOfThePreferredLeader() throws {
+    @Test func restartOfPreferredLeaderClearsItsHandoverDelay() throws {
         var fixture = try preferringFirst()
         _ = try flap(&fixture, seconds: 90)
         try #require(fixture.groups.contains { $0.handoverDelay(at: fixture.now) ?? .zero > .milliseconds(5000) })
@@ -57,7 +57,7 @@ import Testing
         #expect(fixture[n1].leads != nil)
     }
 
-    @Test func aSlowDiskLosesLeadershipWhileThePreferredLeaderWaits() throws {
+    @Test func leaderWithSlowDiskHandsOverDespiteHandoverDelay() throws {
         var fixture = try preferringFirst()
         _ = try flap(&fixture, seconds: 150)
         let waiting = fixture.members.first { fixture[$0].handoverDelay(at: fixture.now) ?? .zero > .milliseconds(10_000) }
@@ -70,7 +70,7 @@ import Testing
         #expect(fixture[leader].leads == nil)
     }
 
-    @Test func aStarvingLeaderHandsOverAndLeadsAgainOnceItHasRecovered() throws {
+    @Test func starvedLeaderHandsOverAndLeadsAgainAfterRecovery() throws {
         var fixture = try preferringFirst()
         try fixture.run(for: 5000)
         try #require(fixture[n1].leads != nil)
@@ -87,7 +87,7 @@ import Testing
     }
 
     /// The followers' last reports date from before the group became quiescent.
-    @Test func nodesThatStarveTogetherKeepTheirLeader() throws {
+    @Test func leaderStaysWhenAllNodesAreStarved() throws {
         var fixture = try preferringFirst()
         try fixture.run(for: 10_000)
         let ballot = try #require(fixture[n1].leads)
@@ -97,7 +97,7 @@ import Testing
         #expect(fixture[n1].leads == ballot)
     }
 
-    @Test func aFollowerThatHasBackedOffVotesForOneThatHasNot() throws {
+    @Test func followersBackoffDoesNotDelayItsPreVoteGrant() throws {
         var fixture = try Fixture(leader: n1)
         fixture.pass(fixture.settings.electionTimeout)
         fixture.tick(n2)
@@ -106,7 +106,7 @@ import Testing
         #expect(replies.contains { if case .preVoteReply(let reply) = $0.message { reply.isGranted } else { false } })
     }
 
-    @Test func aDeafLeaderThatHasBackedOffStepsDownWithinThreeSeconds() throws {
+    @Test func backedOffLeaderWithoutRepliesStepsDownWithinThreeSeconds() throws {
         var fixture = try Fixture(leader: n1)
         let leads = [2500, 3000].map {
             fixture.groups[0].step(.ticked(random: 0), at: fixture.now + .milliseconds($0), nodeBackoff: 8).status.leads
@@ -115,7 +115,7 @@ import Testing
     }
 
     @Test(arguments: [3, 5] as [UInt16], [200, 400, 1000, 1900] as [Int64])
-    func aFarHandoverTakesOneElection(count: UInt16, roundTrip: Int64) throws {
+    func handoverOverHighLatencyLinksTakesOneElection(count: UInt16, roundTrip: Int64) throws {
         var links = SlowLinks(try Fixture(count), bytesPerMillisecond: 1000, delay: .milliseconds(roundTrip / 2))
         try #require(try links.run(milliseconds: 40_000) { $0.groups.contains(where: \.isReadable) })
         let former = try #require(links.fixture.groups.first(where: \.isReadable)?.leads)

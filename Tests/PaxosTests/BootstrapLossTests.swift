@@ -22,7 +22,7 @@ import Testing
         return fixture
     }
 
-    @Test(arguments: 1...3 as ClosedRange<UInt16>) func theOthersBeginWithoutIt(number: UInt16) throws {
+    @Test(arguments: 1...3 as ClosedRange<UInt16>) func majorityBootstrapsWithoutTheWipedMember(number: UInt16) throws {
         let lost = NodeID(rawValue: number)
         var fixture = try waiting(thenLosing: lost)
         try live(&fixture, fourthAnswers: true)
@@ -30,12 +30,12 @@ import Testing
         #expect(Set(first.filter { $0 != lost }.map { fixture[$0].genesisChecksum }).count == 1)
     }
 
-    @Test func theOthersAskEveryNodeFirst() throws {
+    @Test func bootstrapWithoutWipedMemberWaitsForEveryNodesAnswer() throws {
         let fixture = try waiting(thenLosing: n1)
         #expect(!first.contains { fixture[$0].isBootstrapped })
     }
 
-    @Test func aMinorityDoesNotBegin() throws {
+    @Test func minorityDoesNotBootstrap() throws {
         var fixture = try waiting(thenLosing: n1, n2)
         try live(&fixture, fourthAnswers: true)
         #expect(!first.contains { fixture[$0].isBootstrapped })
@@ -43,7 +43,7 @@ import Testing
     }
 
     /// The explorer begins with a bootstrapped group. Here one node swaps two directories at random, while messages get lost and delayed.
-    @Test func noScheduleMakesTwoGroups() throws {
+    @Test func randomSchedulesNeverBootstrapTwoGroups() throws {
         var begunWithoutOne = 0
         for seed: UInt64 in 1...300 {
             var random = SplitMix64(seed: seed)

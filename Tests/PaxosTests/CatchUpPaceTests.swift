@@ -28,7 +28,7 @@ struct CatchUpPaceTests {
     }
 
     /// Clients that come later must not wait until they time out.
-    @Test func aSlowedLeaderStillTakesAllThatWaitsWithinAMoment() throws {
+    @Test func throttledLeaderAlternatesPausesWithLargeBatches() throws {
         var fixture = try Fixture(leader: n1)
         _ = try run(&fixture, speed: 0, beats: 50)
         _ = try run(&fixture, speed: 4, beats: 100)
@@ -40,19 +40,19 @@ struct CatchUpPaceTests {
         #expect(fixture.notices.contains(.slowsWrites(for: n3)))
     }
 
-    @Test func pausesThatDoNotShortenTheLagEnd() throws {
+    @Test func throttlingEndsIfItDoesNotReduceTheLag() throws {
         var fixture = try Fixture(leader: n1)
         var counts = try run(&fixture, speed: 0, beats: 50)
         for _ in 0..<900 { counts += try run(&fixture, speed: counts[counts.count - 1], beats: 1) }
         #expect(counts.contains(0) && !counts.suffix(400).contains(0))
     }
 
-    @Test(arguments: [0, 2, 10, 20]) func aFaultyOrAQuickFollowerSlowsNothing(speed: Int) throws {
+    @Test(arguments: [0, 2, 10, 20]) func faultyOrFastFollowerDoesNotThrottleWrites(speed: Int) throws {
         var fixture = try Fixture(leader: n1)
         #expect(Set(try run(&fixture, speed: speed, beats: 200)) == [10])
     }
 
-    @Test func writesSlowDownForAWhileOnceTheyHaveOutrunASnapshot() throws {
+    @Test func writesAreThrottledTemporarilyAfterOutrunningASnapshot() throws {
         var fixture = try Fixture(leader: n1)
         func refuseFetch(from slot: Slot) {
             let request = LogRequest(peer: n3, from: slot, through: slot)

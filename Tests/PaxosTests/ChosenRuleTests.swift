@@ -3,7 +3,7 @@ import Testing
 
 /// Tests what a replica serves as chosen, and how far beyond its chosen index it accepts or proposes.
 @Suite struct ChosenRuleTests {
-    @Test func onlyWhatIsChosenIsServed() throws {
+    @Test func fetchReturnsOnlyChosenEntries() throws {
         var fixture = try Fixture()
         let ballot = Ballot(round: 1, node: n2)
         let entries = ["a", "b"].map { Entry(ballot: ballot, stamp: Stamp(rawValue: 1), content: .command(Array($0.utf8))) }
@@ -22,7 +22,7 @@ import Testing
     }
 
     /// The next peer that is asked may be gone, or lack the slots itself.
-    @Test func whatALeaderAnnouncesIsFetchedThereIfOthersDoNotAnswer() throws {
+    @Test func fetchReturnsToTheLeaderWhenOtherPeersDoNotAnswer() throws {
         var fixture = try Fixture()
         let ballot = Ballot(round: 1, node: n2)
         func asked(_ body: (inout Fixture) -> Void) -> [NodeID] {
@@ -44,7 +44,7 @@ import Testing
         #expect(asked(heartbeat) == [n2])
     }
 
-    @Test func nobodyProposesBeyondAlpha() throws {
+    @Test func leaderProposesAtMostAlphaOpenSlots() throws {
         var settings = Settings()
         settings.alpha = 4
         var fixture = try Fixture(settings: settings)
@@ -68,7 +68,7 @@ import Testing
     }
 
     /// The replica lacks chosen slots, and has to fetch those first.
-    @Test func nobodyAcceptsFarBeyondWhatItKnowsToBeChosen() throws {
+    @Test func replicaRejectsSlotsFarBeyondItsChosenIndex() throws {
         var settings = Settings()
         settings.alpha = 4
         var fixture = try Fixture(settings: settings)
@@ -119,7 +119,7 @@ import Testing
     }
 
     /// As long as other acknowledgements are missing, nothing waits for the leader's own write.
-    @Test func aLeadersOwnWriteMayChooseOnceOthersHaveAcknowledged() throws {
+    @Test func leaderAwaitsOwnWriteOnlyWhenItWouldCompleteAQuorum() throws {
         var fixture = try Fixture(leader: n1)
         #expect(!fixture[n1].status.awaitsOwnWrite)
         fixture.stalled = [n1]

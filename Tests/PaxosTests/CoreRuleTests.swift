@@ -20,7 +20,7 @@ extension Message {
     let old = Ballot(round: 1, node: n2)
     let new = Ballot(round: 2, node: n3)
 
-    @Test func aBallotIsDurableBeforeItsPrepareLeaves() throws {
+    @Test func ballotIsDurableBeforeItsPrepareIsSent() throws {
         var fixture = try Fixture()
         fixture.stalled = [n1]
         try fixture.elect(n1)
@@ -30,7 +30,7 @@ extension Message {
         #expect(fixture.mail.contains { $0.message.isPrepare })
     }
 
-    @Test func aPromiseLeavesOnlyOnceItIsDurable() throws {
+    @Test func promiseIsSentOnlyOnceItIsDurable() throws {
         var fixture = try Fixture()
         let output = fixture.handle(.prepare(Prepare(ballot: old, from: Slot(1), released: nil)), from: n2, at: n1)
         #expect(output.write?.promise == old)
@@ -39,7 +39,7 @@ extension Message {
         #expect(fixture.mail.contains { $0.message.isPromise })
     }
 
-    @Test func anAcknowledgementSaysThatEverythingBelowIsAccepted() throws {
+    @Test func acknowledgementIsCumulativeAndReportsGaps() throws {
         var fixture = try Fixture()
         func accept(_ slot: UInt64) -> Message {
             .accept(Accept(ballot: old, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(slot), entries: [entry(old, "\(slot)")]))
@@ -58,7 +58,7 @@ extension Message {
             fixture.mail.compactMap(\.message.accepted) == [Accepted(acknowledgement: .init(ballot: old, upTo: Slot(3)), hasGap: false)])
     }
 
-    @Test func moreIsHandedOutAsTheTableGoesOn() throws {
+    @Test func applyBacklogDrainsAsTheTableApplies() throws {
         var settings = Settings()
         settings.applyingEntriesMax = 2
         var fixture = try Fixture(settings: settings)
@@ -76,7 +76,7 @@ extension Message {
 
     /// Otherwise the follower would wait for the leader to resend the entry. The leader's retry timeouts grow, and it can't know that the
     /// follower had to drop the entry.
-    @Test func whatWasDroppedIsAskedForOnceItCanBeTaken() throws {
+    @Test func followerReportsGapOnceItCanAcceptADroppedEntry() throws {
         var settings = Settings()
         settings.alpha = 2
         var fixture = try Fixture(settings: settings)
@@ -100,7 +100,7 @@ extension Message {
     }
 
     /// A link may have failed meanwhile, and the leader's retry timeouts have grown long. The peer keeps reporting the gap.
-    @Test func aGapThatStaysIsFilledAgain() throws {
+    @Test func leaderResendsEntriesForAPersistentGap() throws {
         var fixture = try Fixture(leader: n1)
         fixture.stalled = [n3]
         fixture.propose(["a"], at: n1)
@@ -121,7 +121,7 @@ extension Message {
     }
 
     @Test(arguments: [(1, 1), (8, 7), (1000, 20)] as [(Int, Int64)])
-    func theChosenIndexWaitsLongerAmongManyLedgers(count: Int, factor: Int64) throws {
+    func chosenIndexPersistDelayGrowsWithLedgerCount(count: Int, factor: Int64) throws {
         var fixture = try Fixture(leader: n1)
         fixture.propose(["a"], at: n1)
         try fixture.settle()
@@ -172,7 +172,7 @@ extension Message {
         #expect(fixture.ledgers[0][Slot(2)] == nil)
     }
 
-    @Test func aPromiseInPartsCountsOnceAllPartsHaveCome() throws {
+    @Test func multipartPromiseCountsOnceAllPartsArrive() throws {
         var settings = Settings()
         settings.messageBytesMax = 40
         var fixture = try Fixture(settings: settings)
@@ -196,7 +196,7 @@ extension Message {
         #expect(fixture.applied[0].map(\.entry.content).prefix(3) == ["a", "b", "c"].map { .command(Array($0.utf8)) }[...])
     }
 
-    @Test func aRepeatedPromiseIsCutIntoTheSameParts() throws {
+    @Test func repeatedPromiseIsSplitIntoTheSameParts() throws {
         var settings = Settings()
         settings.messageBytesMax = 70
         var fixture = try Fixture(settings: settings)

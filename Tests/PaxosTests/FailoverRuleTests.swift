@@ -29,12 +29,12 @@ struct FailoverRuleTests {
         return fixture.now - start
     }
 
-    @Test func aLeaderCountsOnlyTheSpanThatItHasAskedFor() throws {
+    @Test func leaseLastsOnlyTheRequestedDuration() throws {
         let fixture = try busyGroup()
         #expect(fixture[n1].readStatus.leaseEnd == fixture.now + Self.short)
     }
 
-    @Test func aLateReplyDoesNotCountWithALongerSpan() throws {
+    @Test func lateReplyGrantsOnlyTheDurationOfItsOwnHeartbeat() throws {
         var fixture = try busyGroup()
         fixture.pass(.milliseconds(50))
         fixture.tick(n1)
@@ -47,7 +47,7 @@ struct FailoverRuleTests {
         #expect(fixture[n1].readStatus.leaseEnd == sentAt + Self.short)
     }
 
-    @Test func heartbeatsOfOneMomentAskForTheSameSpan() throws {
+    @Test func simultaneousHeartbeatsRequestTheSameLeaseDuration() throws {
         var fixture = try busyGroup()
         fixture.pass(.milliseconds(100))
         fixture.tick(n1)
@@ -56,7 +56,7 @@ struct FailoverRuleTests {
         #expect(askedLease(fixture) == Self.short)
     }
 
-    @Test func theSpanCoversOneAndAHalfRoundTrips() throws {
+    @Test func leaseDurationGrowsByOneAndAHalfRoundTrips() throws {
         var fixture = try busyGroup()
         fixture.pass(.milliseconds(50))
         fixture.tick(n1)
@@ -66,7 +66,7 @@ struct FailoverRuleTests {
         #expect(askedLease(fixture) == Self.short + .milliseconds(90))
     }
 
-    @Test func aDoubledSpanShrinksAfterACalmTime() throws {
+    @Test func doubledLeaseDurationShrinksAfterAStablePeriod() throws {
         var fixture = try busyGroup()
         fixture.pass(.milliseconds(100))
         fixture.step(n1, .confirmationWanted)
@@ -77,28 +77,28 @@ struct FailoverRuleTests {
         #expect(fixture[n1].readStatus.leaseEnd == fixture.now + Self.short)
     }
 
-    @Test func aClosedStreamEndsTheTimeoutWithTheGrant() throws {
+    @Test func closedLeaderStreamStartsElectionWhenTheGrantExpires() throws {
         var fixture = try busyGroup()
         for node in [n2, n3] { fixture.step(node, .streamClosed(n1)) }
         #expect(fixture[n2].deadline == fixture.now + fixture.settings.grantSpan(for: Self.short))
         #expect(try failover(&fixture) == .milliseconds(82))
     }
 
-    @Test(arguments: [[], [n2]]) func withoutClosedStreamsAtAQuorumTheTimeoutStays(closed: [NodeID]) throws {
+    @Test(arguments: [[], [n2]]) func failoverTakesFullTimeoutUnlessAQuorumSeesClosedStreams(closed: [NodeID]) throws {
         var fixture = try busyGroup()
         for node in closed { fixture.step(node, .streamClosed(n1)) }
         fixture.step(n3, .streamClosed(n2))
         #expect(try failover(&fixture) >= fixture.settings.electionTimeout)
     }
 
-    @Test func aLaterHeartbeatShowsThatTheLeaderLives() throws {
+    @Test func heartbeatAfterClosedStreamRestoresElectionTimeout() throws {
         var fixture = try busyGroup()
         for node in [n2, n3] { fixture.step(node, .streamClosed(n1)) }
         try fixture.beat(n1, times: 1)
         #expect(try failover(&fixture) >= fixture.settings.electionTimeout)
     }
 
-    @Test func aStragglerDoesNot() throws {
+    @Test func delayedAcceptAfterClosedStreamDoesNotDelayFailover() throws {
         var fixture = try busyGroup()
         fixture.propose(["a"], at: n1)
         for node in [n2, n3] { fixture.step(node, .streamClosed(n1)) }
@@ -107,13 +107,13 @@ struct FailoverRuleTests {
         #expect(try failover(&fixture) == Self.short)
     }
 
-    @Test func ofTwoWhosePreVotesCrossOnlyOneBecomesACandidate() throws {
+    @Test func simultaneousPreVotesProduceOneCandidate() throws {
         var fixture = try busyGroup()
         _ = try failover(&fixture)
         #expect(fixture.notices.count { if case .isCandidate = $0 { true } else { false } } == 1)
     }
 
-    @Test func aFarCandidateDoesNotYield() throws {
+    @Test func slowPreVoteDoesNotYieldToACompetingOne() throws {
         var fixture = try busyGroup()
         fixture.pass(.milliseconds(1000))
         for node in [n2, n3] { fixture.tick(node) }
@@ -122,7 +122,7 @@ struct FailoverRuleTests {
         #expect(fixture[n2].status.isCandidate && fixture[n3].status.isCandidate)
     }
 
-    @Test func aCandidateThatCannotWinHoldsTheOtherUpOnlyOnce() throws {
+    @Test func candidateThatCannotWinDelaysFailoverOnlyOnce() throws {
         var fixture = try busyGroup()
         let time = try failover(&fixture) { if case .preVoteReply = $0.message { $0.to.node == n3 } else { false } }
         #expect(time < fixture.settings.electionTimeout * 3)

@@ -19,19 +19,19 @@ import Testing
     private func leader(_ fixture: Fixture) -> Ballot? { fixture.groups.dropFirst().first(where: \.isReadable)?.leads }
 
     @Test(arguments: [3, 5] as [UInt16], [420, 600, 1000, 1900] as [Int64])
-    func farSurvivorsElectALeaderThatStays(count: UInt16, roundTrip: Int64) throws {
+    func distantSurvivorsElectAStableLeader(count: UInt16, roundTrip: Int64) throws {
         var links = try survivors(of: count, roundTrip: roundTrip)
         try #require(try links.run(milliseconds: 15 * Int(roundTrip)) { leader($0) != nil })
         let elected = leader(links.fixture)
         #expect(try !links.run(milliseconds: 5000) { leader($0) != elected })
     }
 
-    @Test func nearSurvivorsNeedOnlyTheElectionTimeout() throws {
+    @Test func nearbySurvivorsElectALeaderAfterOneElectionTimeout() throws {
         var links = try survivors(roundTrip: 2)
         #expect(try links.run(milliseconds: 400) { leader($0) != nil })
     }
 
-    @Test func silenceDoesNotLengthenACandidacy() throws {
+    @Test func missingPromisesDoNotExtendTheCandidacyTimeout() throws {
         var fixture = try Fixture()
         for _ in 0..<5 {
             try fixture.elect(n2) { if case .promise = $0.message { true } else { false } }
@@ -42,7 +42,7 @@ import Testing
         }
     }
 
-    @Test func aLeaderWhoseQuorumIsNearAgainStepsDownAsSoonAsBefore() throws {
+    @Test func stepDownTimeoutShrinksWhenRoundTripsAreShortAgain() throws {
         var far = try survivors(roundTrip: 1000)
         try #require(try far.run(milliseconds: 15_000) { leader($0) != nil })
         var fixture = far.fixture

@@ -16,7 +16,7 @@ import Testing
         }
     }
 
-    @Test(arguments: Fault.allCases, [3, 5] as [UInt16]) func writesPauseOnceForLessThanTwoLeases(fault: Fault, count: UInt16) throws {
+    @Test(arguments: Fault.allCases, [3, 5] as [UInt16]) func faultyHolderPausesWritesOnceForLessThanTwoLeases(fault: Fault, count: UInt16) throws {
         var fixture = try Fixture.steady(count)
         if fault == .stalledLedger { fixture.stalled = [n3] }
         let pause = try fixture.write(at: n1, losing: fault.loses)
@@ -31,7 +31,7 @@ import Testing
         try fixture.wait(until: { $0.answersReads(n3) })
     }
 
-    @Test func theBackOffDoublesWithEachRelapseWithinAMinute() throws {
+    @Test func readLeaseBackoffDoublesWithEachFailureWithinAMinute() throws {
         var fixture = try Fixture.steady()
         func secondsWithoutLease() throws -> Int64 {
             try fixture.write(at: n1) { $0.involves(n3) }
@@ -42,14 +42,14 @@ import Testing
         #expect(try secondsWithoutLease() == 1)
     }
 
-    @Test func aHolderThatHeldNothingUpIsBackAtOnce() throws {
+    @Test func holderThatDelayedNoWriteRegainsItsLeaseImmediately() throws {
         var fixture = try Fixture.steady()
         try fixture.wait(losing: { $0.involves(n3) }, until: { $0[n1].holders == [n2] })
         try fixture.beat(n1, times: 1)
         #expect(fixture.answersReads(n3))
     }
 
-    @Test func aFormerHolderHasToAcknowledgeANewEntry() throws {
+    @Test func formerHolderMustAcknowledgeANewEntryToRegainItsLease() throws {
         var fixture = try Fixture.steady()
         try fixture.write(at: n1) { $0.involves(n3) }
         let last = fixture[n1].lastSlot

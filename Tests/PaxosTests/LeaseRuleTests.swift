@@ -12,7 +12,7 @@ import Testing
         return fixture.mail
     }
 
-    @Test func aLeaseIsCountedFromTheSendingOfItsRequest() throws {
+    @Test func leaseStartsWhenItsHeartbeatIsSent() throws {
         var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 6)
         let messages = heartbeats(of: n1, &fixture)
@@ -25,7 +25,7 @@ import Testing
         #expect(!fixture[n1].leaseHolds(at: end))
     }
 
-    @Test func stalenessIsCountedFromTheSendingOfTheProbe() throws {
+    @Test func stalenessIsMeasuredFromWhenTheProbeWasSent() throws {
         var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 2)
         let probedAt = fixture.now
@@ -35,7 +35,7 @@ import Testing
         #expect(fixture[n2].staleness(at: fixture.now) == fixture.now - probedAt)
     }
 
-    @Test func aGranterPromisesNobodyElseWhileItsGrantLasts() throws {
+    @Test func followerPromisesNoOtherBallotWhileItsGrantLasts() throws {
         var fixture = try Fixture(leader: n1)
         let leader = Ballot(round: 1, node: n1)
         let other = Ballot(round: 7, node: n3)
@@ -63,7 +63,7 @@ import Testing
         #expect(fixture[n1].leaseHolds(at: fixture.now))
     }
 
-    @Test func afterAPauseNobodyKnowsHowOldATableIs() throws {
+    @Test func stalenessIsUnknownAfterAPauseUntilNewHeartbeats() throws {
         var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 3)
         #expect(fixture[n2].staleness(at: fixture.now) != nil)
@@ -73,7 +73,7 @@ import Testing
         #expect(fixture[n2].staleness(at: fixture.now) != nil)
     }
 
-    @Test func aHandoverGivesTheLeaseUpFirst() throws {
+    @Test func leaderReleasesItsLeaseBeforeHandover() throws {
         var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 2)
         #expect(fixture[n1].leaseHolds(at: fixture.now))

@@ -18,7 +18,7 @@ import Testing
     }
 
     @Test(arguments: [FeatureLevel.newest, .v7, .v6, .v5, .v4, .v3, .v2, .v1])
-    func aNewGroupBeginsAtItsMembersLevelThoughOneIsLostAndAllRestart(oldest: FeatureLevel) throws {
+    func initialLevelSurvivesRestartsAndLossOfAMember(oldest: FeatureLevel) throws {
         var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
         fixture.supportedLevels[2] = oldest
         fixture.restart(n3)
@@ -29,7 +29,7 @@ import Testing
         #expect(fixture[n1].isReadable && fixture[n1].level == oldest)
     }
 
-    @Test func firstMembersThatDoNotReachEachOtherLearnTheLevel() throws {
+    @Test func initialMembersLearnTheLevelWithoutDirectLinks() throws {
         var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
         try fixture.live(5) { $0.from.node != n1 && $0.to.node != n1 }
         #expect(fixture.groups.allSatisfy { $0.isBootstrapped && $0.status.firstLevel == .newest })
@@ -43,7 +43,7 @@ import Testing
         #expect(fixture.groups.allSatisfy { $0.isBootstrapped && $0.status.firstLevel == .newest })
     }
 
-    @Test func oneOldMemberKeepsItDown() throws {
+    @Test func levelDoesNotRiseWhileOneMemberIsOld() throws {
         var fixture = try Fixture(supporting: .newest)
         fixture.supportedLevels[2] = .v1
         fixture.restart(n3)
@@ -57,7 +57,7 @@ import Testing
     }
 
     /// A member that does not answer may return with its old program.
-    @Test func aSilentMemberKeepsItDown() throws {
+    @Test func levelDoesNotRiseWhileOneMemberIsUnreachable() throws {
         var fixture = try Fixture(supporting: .newest)
         try fixture.elect(n1) { $0.to.node == n3 || $0.from.node == n3 }
         for _ in 0..<30 {
@@ -69,7 +69,7 @@ import Testing
     }
 
     /// A release with another default for α does not change the α of an existing group.
-    @Test func levelAndAlphaOutliveARestart() throws {
+    @Test func levelAndAlphaSurviveARestart() throws {
         var settings = Settings()
         settings.alpha = 64
         var fixture = try Fixture(settings: settings, supporting: .newest)
@@ -87,7 +87,7 @@ import Testing
         #expect(group.level == .newest && group.settings.alpha == 64)
     }
 
-    @Test func aNewcomerWithAnOldProgramIsNotTakenIn() throws {
+    @Test func replacementWithAnOldReleaseIsRefused() throws {
         var settings = Settings()
         settings.alpha = 16
         var fixture = try Fixture(settings: settings, supporting: .newest)
@@ -120,7 +120,7 @@ import Testing
 
     /// The table may have applied more than the ledger's chosen index says. The next process then records the settings that were chosen in
     /// between.
-    @Test func whatTheTableKnowsToBeChosenIsRecorded() throws {
+    @Test func restartPersistsSettingsThatOnlyTheTableHad() throws {
         var fixture = try Fixture(supporting: .newest)
         try fixture.elect(n1)
         try fixture.beat(n1, times: 2)

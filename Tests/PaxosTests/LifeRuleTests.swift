@@ -24,7 +24,7 @@ import Testing
     }
 
     /// Its ledger says that every member is ready, but not yet that the group is bootstrapped.
-    @Test func aGroupOfOneThatStoppedWhileBootstrappingGoesOn() throws {
+    @Test func singleMemberGroupResumesBootstrapAfterRestart() throws {
         var fixture = try Fixture(1, isBootstrapped: false)
         fixture.tick(n1)
         try fixture.sync(n1)
@@ -41,7 +41,7 @@ import Testing
         fixture.mail.contains { if case .introduction = $0.message { $0.to.node == n2 } else { false } }
     }
 
-    @Test func wordsToAnEarlierLifeAreNotHeard() throws {
+    @Test func messageToAnEarlierBootOrOtherIncarnationIsIgnored() throws {
         var fixture = try makeBench()
         let boot = fixture.identity(n1).boot.rawValue
         send(from: fixture.identity(n2), to: identity(n1, boot: boot - 1), &fixture)
@@ -54,14 +54,14 @@ import Testing
         #expect(fixture[n1].promised == ballot)
     }
 
-    @Test func wordsFromAnEarlierLifeAreNotHeard() throws {
+    @Test func messageFromAnEarlierBootIsIgnored() throws {
         var fixture = try makeBench()
         fixture.handle(.fetch(Fetch(from: Slot(1), through: Slot(1))), from: n2, at: n1)
         send(from: identity(n2, boot: fixture.identity(n2).boot.rawValue - 1), to: fixture.identity(n1), &fixture)
         #expect(fixture[n1].promised == .zero)
     }
 
-    @Test func anotherIncarnationOfAMemberIsNotHeard() throws {
+    @Test func messageFromAnotherIncarnationOfAMemberIsIgnored() throws {
         var fixture = try makeBench()
         send(from: identity(n2, incarnation: Incarnation(rawValue: 999), boot: 1), to: fixture.identity(n1), &fixture)
         #expect(fixture[n1].promised == .zero)

@@ -16,14 +16,14 @@ import Testing
         return fixture.mail.filter(\.isMark).map(\.to.node)
     }
 
-    @Test(arguments: [ReadMode.lease, .quorum]) func onlyTheOriginLearnsBeforeTheLeader(reads: ReadMode) throws {
+    @Test(arguments: [ReadMode.lease, .quorum]) func onlyTheCommandsOriginLearnsItsSlotBeforeTheLeader(reads: ReadMode) throws {
         var fixture = try Fixture.steady(reads: reads)
         let slot = try proposeUnheard(&fixture)
         #expect(fixture.groups.map(\.appliedUpTo) == [slot.previous, slot, slot.previous])
         #expect(fixture[n1].horizon == slot)
     }
 
-    @Test(arguments: [n1, n2]) func bothVotesHaveToBeSynced(slow: NodeID) throws {
+    @Test(arguments: [n1, n2]) func earlyLearningNeedsBothVotesSynced(slow: NodeID) throws {
         var fixture = try Fixture.steady(reads: .lease)
         fixture.stalled = [slow]
         let slot = try proposeUnheard(&fixture)
@@ -42,14 +42,14 @@ import Testing
         #expect(fixture[n1].openEntries(after: .none).map(\.slot) == [start.next, start.next.next])
     }
 
-    @Test func aLostMarkCostsOnlyTime() throws {
+    @Test func lostMarkOnlyDelaysLearning() throws {
         var fixture = try Fixture.steady(reads: .lease)
         fixture.propose(["a"], at: n1, origins: [n2])
         try fixture.live(2, losing: \.isMark)
         #expect(fixture[n2].appliedUpTo == fixture[n1].lastSlot)
     }
 
-    @Test func aMarkOfAnotherBallotIsNoVote() throws {
+    @Test func markOfAnotherBallotIsNotCountedAsAVote() throws {
         var fixture = try Fixture.steady(reads: .lease)
         fixture.propose(["a"], at: n1)
         try fixture.settle { $0.to.node == n1 }
@@ -58,7 +58,7 @@ import Testing
         #expect(fixture[n2].chosenUpTo < slot)
     }
 
-    @Test func ofFiveVotersAFollowerNeedsAThirdVoteOfTheSameBallot() throws {
+    @Test func earlyLearningWithFiveVotersNeedsThirdVoteOfSameBallot() throws {
         var fixture = try Fixture.steady(5, reads: .lease)
         #expect(try markedNodes(origins: [n2], &fixture).isEmpty)
         try fixture.settle { $0.to.node == n1 }
@@ -72,7 +72,7 @@ import Testing
         #expect(fixture[n2].chosenUpTo == slot)
     }
 
-    @Test func theVotesOfOthersChooseNothingBeyondTheMark() throws {
+    @Test func followerLearnsNoSlotBeyondTheMarkEarly() throws {
         var fixture = try Fixture.steady()
         fixture.propose(["a"], at: n1)
         let marks = try fixture.hold { $0.isMark || $0.to.node == n1 }.filter(\.isMark)
@@ -103,7 +103,7 @@ import Testing
         #expect(fixture[n2].configuration?.number == 1)
     }
 
-    @Test func aNewLeaderReadsBehindWhatAFollowerHasShown() throws {
+    @Test func newLeaderKeepsAnEntryThatAFollowerLearnedEarly() throws {
         var fixture = try Fixture.steady(reads: .lease)
         fixture.propose(["a"], at: n1, origins: [n2])
         try fixture.settle { $0.to.node != n2 }
@@ -113,7 +113,7 @@ import Testing
         #expect(fixture.applied[2].first { $0.slot == shown.slot }?.entry.content == .command(Array("a".utf8)))
     }
 
-    @Test func aTableWithoutAMarkedSlotIsNoFresherThanTheMark() throws {
+    @Test func tableThatLacksAMarkedSlotIsStaleSinceTheMark() throws {
         var fixture = try Fixture.steady(reads: .lease)
         let shownAt = fixture.now
         fixture.propose(["a"], at: n1, origins: [n2])

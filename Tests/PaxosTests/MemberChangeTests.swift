@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    @Test func aLearnerWhoseDirectoryIsGoneIsReplacedByTheNextOne() throws {
+    @Test func wipedLearnerIsReplacedByItsNewIncarnation() throws {
         var fixture = try makeFixture()
         let (leader, coming) = (try #require(fixture.leaderOfAll()), Self.all[3])
         // The leader has heard only of the former directory.
@@ -78,7 +78,7 @@ import Testing
         #expect(fixture[leader].configuration?.member(coming)?.incarnation == Incarnation(rawValue: 999))
     }
 
-    @Test func threeReplicasBecomeFiveAndThreeAgain() throws {
+    @Test func groupGrowsToFiveReplicasAndShrinksToThree() throws {
         var fixture = try makeFixture()
         try move(&fixture, to: nodes(1, 2, 3, 4, 5))
         // Two of five may be away.
@@ -98,7 +98,7 @@ import Testing
         #expect(fixture[dead].isDispensable && fixture[dead].leads == nil)
     }
 
-    @Test func membersAreNotDroppedForNodesThatAreAway() throws {
+    @Test func votersAreNotReplacedByUnreachableNodes() throws {
         var fixture = try makeFixture()
         for _ in 0..<20 {
             if let leader = fixture.leaderOfAll() { fixture.step(leader, .membersWanted(nodes(4, 5, 6))) }
@@ -138,7 +138,7 @@ import Testing
     }
 
     /// As with a distant node under load, several entries are in flight whenever the leader checks the learner's progress.
-    @Test func aLearnerGetsItsVoteUnderSteadyWrites() throws {
+    @Test func learnerIsPromotedUnderSteadyWrites() throws {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
         for _ in 0..<200 {
@@ -151,7 +151,7 @@ import Testing
     }
 
     /// Occasionally the leader applies more than α entries while the learner's report is in flight. That is too rare to throttle writes.
-    @Test func aDistantLearnerGetsItsVoteBetweenBursts() throws {
+    @Test func distantLearnerIsPromotedBetweenWriteBursts() throws {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
         for round in 0..<400 {
@@ -174,7 +174,7 @@ import Testing
     }
 
     /// Each of the learner's reports is 700 ms old when it arrives, and entries come all the time.
-    @Test func aLearnerWithALongRoundTripGetsItsVote() throws {
+    @Test func learnerWithALongRoundTripIsPromoted() throws {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
         var late = [[Envelope]](repeating: [], count: 14)
@@ -196,7 +196,7 @@ import Testing
     }
 
     /// The learner's table needs 2 s for each burst, and the next one comes 0.85 s later.
-    @Test(arguments: [0, 6, 10, 14]) func aSlowLearnerGetsItsVoteOnceItIsNear(firstBurst: Int) throws {
+    @Test(arguments: [0, 6, 10, 14]) func slowLearnerIsPromotedOnceItsLagIsWithinAlpha(firstBurst: Int) throws {
         var fixture = try makeFixture()
         let (leader, learner) = (try #require(fixture.leaderOfAll()), Self.all[3])
         for _ in 0..<100 where fixture[learner].appliedUpTo < fixture[leader].appliedUpTo {
@@ -220,7 +220,7 @@ import Testing
     }
 
     /// Nobody waits for a learner's vote, so it has no reason to ask for votes.
-    @Test func aLearnerThatWasAwayHearsThatItHasLostItsPlace() throws {
+    @Test func returningLearnerFindsOutThatItWasRemoved() throws {
         var fixture = try makeFixtureWithoutLearner()
         try fixture.live(100, losing: isBarred)
         #expect(!fixture[learner].isDispensable)
@@ -229,7 +229,7 @@ import Testing
     }
 
     /// The learner knows that its removal takes effect soon, but nobody sends it the slots up to that point any more.
-    @Test func aLearnerThatKnowsOfItsEndAsksForTheRest() throws {
+    @Test func removedLearnerFetchesSlotsUntilItsRemovalTakesEffect() throws {
         var fixture = try makeFixtureWithoutLearner()
         let leader = try #require(fixture.leaderOfAll())
         for _ in 0..<100 where fixture[learner].configuration?.member(learner) != nil {
@@ -266,7 +266,7 @@ import Testing
         return fixture
     }
 
-    @Test func aCandidateThatLearnsThatItHasNoVoteGivesUp() throws {
+    @Test func candidateGivesUpWhenItLearnsThatItWasRemoved() throws {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
         let lost = try #require(nodes(1, 2, 3).first { $0 != leader })
@@ -284,7 +284,7 @@ import Testing
     }
 
     /// A former member was needed for the last slots before its removal, so it may be the only one that has them.
-    @Test func aFormerMemberSendsACandidateWhatItLacks() throws {
+    @Test func formerMemberSendsACandidateItsMissingEntries() throws {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
         let former = try #require(nodes(1, 2, 3).first { $0 != leader })
@@ -302,7 +302,7 @@ import Testing
     }
 
     /// The cluster file was changed before the group was moved. All of its new nodes are empty, and know only each other.
-    @Test func newNodesDoNotBeginASecondGroup() throws {
+    @Test func newNodesDoNotBootstrapASecondGroup() throws {
         var fixture = try makeFixture(placed: nodes(4, 5, 6))
         try fixture.live(100)
         #expect(nodes(4, 5, 6).map { fixture[$0].stage } == [.notMember, .notMember, .notMember])
@@ -310,7 +310,7 @@ import Testing
         try choose("a", &fixture, among: nodes(4, 5, 6))
     }
 
-    @Test func aGroupBeginsOnceNobodyElseCanHaveIt() throws {
+    @Test func bootstrapWaitsUntilOtherNodesReportNoReplica() throws {
         var fixture = try Fixture(4, supporting: .newest, isBootstrapped: false, drawing: Set(Self.all), placed: nodes(1, 2, 3))
         // The fourth node has no replica, so it does not take part.
         func isAbsent(_ envelope: Envelope) -> Bool { envelope.to.node == Self.all[3] || envelope.from.node == Self.all[3] }
@@ -322,13 +322,13 @@ import Testing
     }
 
     /// Its clients' commands go to the leader, which may be too old for some.
-    @Test func aReplicaWithoutAPlaceKnowsWhatTheMembersSupport() throws {
+    @Test func nonMemberReportsTheMembersFeatureLevel() throws {
         var fixture = try makeFixture()
         let status = fixture.step(Self.all[3], .ticked(random: 0)).status
         #expect(!status.isMember && status.level == .newest)
     }
 
-    @Test func aRequestExpires() throws {
+    @Test func memberChangeRequestExpires() throws {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
         // The new members can't catch up before the request expires.

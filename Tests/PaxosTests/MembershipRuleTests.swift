@@ -22,7 +22,7 @@ import Testing
         #expect(fixture[n2].isReadable)
     }
 
-    @Test func aWipedMemberIsNoMemberAnyMore() throws {
+    @Test func wipedMemberBecomesANonMember() throws {
         var fixture = try Fixture(leader: n1)
         fixture.ledgers[2] = LedgerModel(incarnation: Incarnation(rawValue: 999))
         fixture.restart(n3)
@@ -51,7 +51,7 @@ import Testing
         #expect(fixture[n3].stage == .notMember)
     }
 
-    @Test func aRestartedReplicaPromisesNothingForALease() throws {
+    @Test func restartedReplicaPromisesNothingUntilOldGrantsExpire() throws {
         var fixture = try Fixture(leader: n1)
         fixture.restart(n3)
         let prepare = Message.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), released: nil))
@@ -63,7 +63,7 @@ import Testing
         #expect(fixture[n3].promised == Ballot(round: 7, node: n2))
     }
 
-    @Test func theWaitForALeaseBeginsWithTheEndOfTheEarlierLife() throws {
+    @Test func grantWaitAfterRestartStartsWhenTheOldProcessEnded() throws {
         var fixture = try Fixture(leader: n1)
         fixture.restart(n3, aloneFor: fixture.settings.lease)
         let prepare = Message.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), released: nil))
@@ -74,7 +74,7 @@ import Testing
         #expect(fixture[n3].promised == Ballot(round: 7, node: n2))
     }
 
-    @Test func whoeverWasLongAtStartingAsksAtOnceAndSaysYesOnceItHasListened() throws {
+    @Test func slowStarterCampaignsSoonAndGrantsPreVotesAfterTwoHeartbeats() throws {
         var fixture = try Fixture()
         fixture.restart(n3, aloneFor: .milliseconds(60_000))
         #expect(fixture[n3].deadline <= fixture.now + fixture.settings.electionJitter)
@@ -87,7 +87,7 @@ import Testing
         #expect(fixture.handle(question, from: n2, at: n3).messages.map(\.message) == [answer(true)])
     }
 
-    @Test func aGranterOutlastsItsHolderAtEveryDriftBound() {
+    @Test func grantOutlastsItsLeaseAtEveryDriftBound() {
         for drift in [0, 1, 10, 22, 50, 200, 500] as [Int64] {
             var settings = Settings()
             settings.clockDriftPerMille = drift
@@ -110,7 +110,7 @@ import Testing
         #expect([n2, n3].contains { fixture[$0].isReadable && fixture[$0].leaseHolds(at: fixture.now) })
     }
 
-    @Test func aLeaderThatHoldsALeasePromisesNobody() throws {
+    @Test func leaderWithALeasePromisesNoOtherBallot() throws {
         var fixture = try Fixture(leader: n1)
         fixture.handle(.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), released: nil)), from: n2, at: n1)
         #expect(fixture[n1].promised == Ballot(round: 1, node: n1))
@@ -125,7 +125,7 @@ import Testing
         #expect(fixture[n1].leads != nil && fixture[n1].appliedUpTo < fixture[n1].lastSlot)
     }
 
-    @Test func aCrowdedLeaderSendsFewerHeartbeatsAndWaitsLongerForTheirReplies() throws {
+    @Test func leaderOnCrowdedNodeSendsFewerHeartbeatsAndStepsDownLater() throws {
         var fixture = try Fixture(leader: n1)
         var messageCount = 0
         for beat in 1...70 {
@@ -147,7 +147,7 @@ import Testing
         #expect(fixture.applied[1].contains { $0.entry.content == .command(Array("a".utf8)) })
     }
 
-    @Test func aTableThatStandsStillMakesTheLeaderStepDown() throws {
+    @Test func stalledTableMakesTheLeaderStepDown() throws {
         var fixture = try Fixture(leader: n1)
         fixture.stuck = [n1]
         fixture.propose(["a"], at: n1)
@@ -156,7 +156,7 @@ import Testing
         #expect([n2, n3].contains { fixture[$0].isReadable })
     }
 
-    @Test func leadershipDoesNotGoToATableThatStandsStill() throws {
+    @Test func leaderDoesNotHandOverToAReplicaWithAStalledTable() throws {
         for isStuck in [false, true] {
             var fixture = try Fixture(leader: n1)
             fixture.groups[0].preferredLeader = n2
@@ -170,7 +170,7 @@ import Testing
         }
     }
 
-    @Test func aProbeOfAnEarlierLifeIsNotAnswered() throws {
+    @Test func probeFromAnEarlierBootIsNotAnswered() throws {
         var fixture = try Fixture()
         fixture.now = Instant.zero + .milliseconds(60_000)
         try fixture.elect(n1)
@@ -195,7 +195,7 @@ import Testing
         #expect(heartbeats.count == 1 && heartbeats[0].answeredProbe == nil)
     }
 
-    @Test func aConfigurationGovernsFromAlphaSlotsOn() throws {
+    @Test func configurationTakesEffectAfterAlphaSlots() throws {
         var settings = Settings()
         settings.alpha = 4
         var fixture = try Fixture(settings: settings)

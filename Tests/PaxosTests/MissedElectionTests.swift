@@ -2,7 +2,7 @@ import DecreePaxos
 import Testing
 
 @Suite struct MissedElectionTests {
-    @Test func aBallotThatIsTooLowCostsNoTimeout() throws {
+    @Test func candidateRetriesImmediatelyIfItsBallotIsTooLow() throws {
         var fixture = try Fixture()
         try fixture.elect(n3) { $0.to.node == n1 }
         fixture.restart(n3)

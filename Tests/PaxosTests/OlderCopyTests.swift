@@ -31,7 +31,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         fixture.notices.compactMap { if case .isNotMember(.olderCopy(let evidence, _)) = $0 { evidence } else { nil } }
     }
 
-    @Test func aCopyThatLacksAStartStopsVoting() throws {
+    @Test func copyThatMissesABootStopsVoting() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         fixture.restart(n1)
@@ -61,7 +61,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
     }
 
     /// Otherwise its node would refuse all newer commands until the replica is replaced.
-    @Test func aCopyFromBeforeAnUpgradeLearnsWhatTheMembersSupport() throws {
+    @Test func copyFromBeforeAnUpgradeLearnsTheMembersLevel() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         fixture.supportedLevels = [.newest, .newest, .newest]
@@ -73,7 +73,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(fixture[n1].status.level == .newest)
     }
 
-    @Test func whatAFormerMemberSupportedIsForgotten() throws {
+    @Test func formerMembersSupportedLevelIsForgotten() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         fixture.supportedLevels = [.newest, .newest, .v1]
@@ -90,7 +90,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
     }
 
     /// The peers know later boots than the copy's. They must not simply ignore its messages as outdated.
-    @Test func aCopySeveralStartsOldIsNoticed() throws {
+    @Test func copyThatMissesSeveralBootsIsDetected() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         for _ in 0..<3 {
@@ -103,7 +103,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
     }
 
     /// A peer remembers a boot until it has reported that boot to a later one.
-    @Test func aCopyThatWasStartedMoreOftenIsNoticed() throws {
+    @Test func copyWithAHigherBootCountIsDetected() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         fixture.restart(n1)
@@ -117,7 +117,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(fixture[n1].stage == .notMember)
     }
 
-    @Test func aCopyThatLacksItsOwnBallotIsNoticed() throws {
+    @Test func copyThatLacksItsOwnBallotIsDetected() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         try fixture.elect(n1)
@@ -128,7 +128,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(evidence(fixture) == [.ballot(ballot)])
     }
 
-    @Test func aCopyThatLacksWhatItAcknowledgedIsNoticed() throws {
+    @Test func copyThatLacksAcknowledgedEntriesIsDetected() throws {
         var fixture = try makeBench()
         try fixture.elect(n1)
         let copy = fixture.ledgers[1]
@@ -140,7 +140,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
     }
 
     /// Until the peer has stored the boot, it could still forget it.
-    @Test func noWordIsAddressedToAStartBeforeItIsStored() throws {
+    @Test func peerSendsNothingToANewBootBeforePersistingIt() throws {
         var fixture = try makeBench()
         fixture.restart(n1)
         let start = fixture.identity(n1).boot
@@ -161,7 +161,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
     }
 
     /// While n2 stores n1's later boot, a delayed message from the earlier boot makes it promise a ballot.
-    @Test func aPromiseDoesNotBringAnEarlierStartBack() throws {
+    @Test func promiseToAnEarlierBootDoesNotOverwriteTheLaterBoot() throws {
         var fixture = try makeBench()
         fixture.pass(fixture.settings.electionTimeout * 2)
         let earlier = fixture.identity(n1)
@@ -181,7 +181,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
     }
 
     /// The process may be killed at any point of startup: while its boot is stored, sent, received or answered.
-    @Test(arguments: 0..<40) func killedAtAnyMomentOfAStartNobodyIsTakenForACopy(_ moment: Int) throws {
+    @Test(arguments: 0..<40) func crashDuringStartupIsNotMistakenForAnOlderCopy(_ moment: Int) throws {
         var fixture = try makeBench()
         for victim in [n1, n2, n1, n1, n3, n2] {
             fixture.restart(victim)
@@ -198,7 +198,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(fixture[n2].leads != nil)
     }
 
-    @Test func aMajorityThatStartsAloneServes() throws {
+    @Test func restartedMajorityElectsALeaderWithoutTheThirdNode() throws {
         var fixture = try makeBench()
         for node in fixture.members { fixture.restart(node) }
         try introduce(&fixture, losing: without(n3))
@@ -208,7 +208,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
 
     /// Before it votes, a restarted replica also waits for what the third node remembers. That costs no time, because it must not vote
     /// during that time anyway.
-    @Test func aStartListensToAllBeforeItVotes() throws {
+    @Test func restartedReplicaWaitsForAllPeersBeforeVoting() throws {
         var fixture = try makeBench()
         try fixture.elect(n2)
         let ballot = try #require(fixture[n2].leads)

@@ -34,11 +34,11 @@ import Testing
         #expect(fixture.mail.isEmpty == isAnnounced)
     }
 
-    @Test func aCommandThatNoMessageCarriedIsReplaced() throws {
+    @Test func recoveryDropsACommandTooLargeToHaveBeenSent() throws {
         #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax + 1, voters: 3) == [4])
     }
 
-    @Test func aCommandThatMayHaveBeenChosenIsKept() throws {
+    @Test func recoveryKeepsALargeCommandThatMayHaveBeenChosen() throws {
         #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax, voters: 3) == [Self.messageBytesMax, 4])
         #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax + 1, voters: 1) == [Self.messageBytesMax + 1, 4])
     }

@@ -28,7 +28,7 @@ struct QuiescenceTests {
         #expect(fixture.updated(n2).staleness(at: fixture.now) == .milliseconds(50))
     }
 
-    @Test func aQuiescentGroupExchangesHeartbeatsNowAndThen() throws {
+    @Test func quiescentGroupExchangesOccasionalHeartbeats() throws {
         var fixture = try Fixture.quiescent()
         #expect((4...8).contains(try fixture.run(for: 60_000)))
         #expect(fixture[n1].status.isQuiescent)
@@ -45,7 +45,7 @@ struct QuiescenceTests {
         #expect(fixture[n1].leads == nil && (fixture[n2].leads != nil || fixture[n3].leads != nil))
     }
 
-    @Test func whatANodeHasGrantedBindsItsReplica() throws {
+    @Test func nodeLevelGrantStopsItsReplicaFromPromising() throws {
         var fixture = try Fixture.quiescent()
         let promised = fixture[n2].promised
         let prepare = Message.prepare(Prepare(ballot: Ballot(round: 9, node: n3), from: Slot(1), released: nil))
@@ -67,14 +67,14 @@ struct QuiescenceTests {
         #expect(!fixture[n1].status.isQuiescent)
     }
 
-    @Test func aQuiescentLeaderThatIsCutOffIsReplacedAsSoonAsAnyOther() throws {
+    @Test func partitionedQuiescentLeaderIsReplacedWithinUsualTimeout() throws {
         var fixture = try Fixture.quiescent()
         try fixture.run(for: 350, cutOff: [n1])
         #expect(fixture[n2].leads != nil || fixture[n3].leads != nil)
         #expect(!fixture.updated(n1).leaseHolds(at: fixture.now))
     }
 
-    @Test func aFollowerThatMissedAWriteDoesNotTakeItsTableForFresh() throws {
+    @Test func followerThatMissedAWriteReportsItsTableAsStale() throws {
         var fixture = try Fixture.quiescent()
         let writtenAt = fixture.now
         fixture.propose(["a"], at: n1)
@@ -86,14 +86,14 @@ struct QuiescenceTests {
         #expect(try #require(fixture.updated(n2).staleness(at: fixture.now)) >= fixture.now - writtenAt)
     }
 
-    @Test func aNodeDoesNotNameAGroupWhoseLeaseIsOver() throws {
+    @Test func nodeWakesAGroupWithExpiredLeaseInsteadOfRenewingIt() throws {
         let fixture = try Fixture.quiescent()
         var leases = try #require(fixture.leases[n1])
         let output = leases.tick(at: fixture.now + fixture.settings.lease)
         #expect(output.messages.isEmpty && output.wake == [9])
     }
 
-    @Test func aNodeThatHasBackedOffKeepsItsGroupsQuiescentThroughALapse() throws {
+    @Test func backedOffNodeKeepsGroupsQuiescentAcrossLeaseExpiry() throws {
         var fixture = try Fixture.quiescent()
         fixture.pass(.milliseconds(50))
         fixture.carryOut(fixture.leases[n1]?.tick(at: fixture.now, backoff: 4), at: n1)
@@ -106,7 +106,7 @@ struct QuiescenceTests {
     }
 
     /// Each reply takes longer than a lease.
-    @Test func aProbeFromAfterALapseIsAnsweredOnlyOnceALaterLeaseCoversIt() throws {
+    @Test func probeAfterLeaseExpiryIsAnsweredOnlyUnderALaterLease() throws {
         var fixture = try Fixture.quiescent()
         var answered: [ProcessTime?] = []
         var probes: [ProcessTime] = []
@@ -123,7 +123,7 @@ struct QuiescenceTests {
         #expect(Array(answered.dropFirst()) == [nil, probes[0]])
     }
 
-    @Test func ticketsAndProbesOfOtherProcessesDoNotCount() throws {
+    @Test func ticketsAndProbesOfOtherProcessesAreIgnored() throws {
         var fixture = try Fixture.quiescent()
         fixture.pass(.milliseconds(50))
         let (real, other) = (try fixture.nodeHeartbeat(), ProcessTime(process: 77, instant: fixture.now))
@@ -137,7 +137,7 @@ struct QuiescenceTests {
         #expect(fixture.updated(n2).staleness(at: fixture.now) == follower.staleness(at: fixture.now))
     }
 
-    @Test func aGroupIsQuiescentWithoutAMemberThatIsAwayAndWakesForIt() throws {
+    @Test func groupQuiescesWithoutAbsentMemberAndWakesWhenItReturns() throws {
         var fixture = try Fixture.quiescent()
         let ballot = fixture[n1].leads
         fixture.propose(["a"], at: n1)

@@ -22,7 +22,7 @@ import Testing
 
     private func leaderships(_ fixture: Fixture) -> Int { fixture.notices.count { if case .leads = $0 { true } else { false } } }
 
-    @Test func aLeaderThatNobodyHasStreamsWithGivesWayOnce() throws {
+    @Test func leaderWithoutStreamsHandsOverUntilTheyAreRestored() throws {
         var fixture = try makeBench()
         setStreams([(n1, n2), (n1, n3)], &fixture)
         try fixture.live(60)
@@ -36,7 +36,7 @@ import Testing
         #expect(fixture.leaderOfAll() == n1 && leaderships(fixture) == 3)
     }
 
-    @Test func whoReachesEverybodyLeadsWhereOneLinkHasNoStreams() throws {
+    @Test func leadershipMovesToTheNodeWithStreamsToAllPeers() throws {
         var fixture = try makeBench()
         setStreams([(n1, n2)], &fixture)
         try fixture.live(60)
@@ -46,7 +46,7 @@ import Testing
     }
 
     /// A handover that waited for entries without a stream to a quorum would wait forever.
-    @Test func whatNobodyHasAcknowledgedIsNotWaitedForWithoutStreamsToAQuorum() throws {
+    @Test func handoverWithoutStreamsDoesNotWaitForOpenEntries() throws {
         var fixture = try makeBench()
         setStreams([(n1, n2), (n1, n3)], &fixture)
         fixture.propose(["large"], at: n1)
@@ -56,7 +56,7 @@ import Testing
         #expect(fixture.leaderOfAll().map { $0 != n1 } ?? false)
     }
 
-    @Test func aLeaderStaysWhereNobodyReachesMore() throws {
+    @Test func leaderStaysIfNoPeerHasMoreStreams() throws {
         var fixture = try makeBench()
         setStreams([(n1, n2), (n1, n3), (n2, n3)], &fixture)
         try fixture.live(100)
@@ -64,7 +64,7 @@ import Testing
     }
 
     /// When a connection is restored, one end notices before the other.
-    @Test func aShortGapMovesNothing() throws {
+    @Test func shortStreamOutageCausesNoHandover() throws {
         var fixture = try makeBench()
         for _ in 0..<5 {
             setStreams([(n1, n2), (n1, n3)], &fixture)

@@ -9,7 +9,7 @@ import Testing
 
     // MARK: Grants
 
-    @Test(arguments: [2, 3, 5] as [UInt16]) func allFullVotersReadAndLearnWithoutTheLeadersAnswer(count: UInt16) throws {
+    @Test(arguments: [2, 3, 5] as [UInt16]) func allFullVotersServeReadsAndLearnSlotsEarly(count: UInt16) throws {
         var fixture = try Fixture.steady(count)
         #expect(fixture.readers == fixture.members)
         fixture.propose(["a"], at: n1)
@@ -23,7 +23,7 @@ import Testing
         #expect(try fixture.write(at: n1) { $0.involves(n3) } == .zero)
     }
 
-    @Test func aLeaseCountsFromTheProbe() throws {
+    @Test func readLeaseStartsWhenTheProbeIsSent() throws {
         var fixture = try Fixture.steady()
         let grants = try fixture.beat(n1, holding: \.isReadGrant)
         let probedAt = fixture.now
@@ -32,7 +32,7 @@ import Testing
         #expect(fixture[n2].readStatus.leaseEnd == probedAt + fixture.settings.lease)
     }
 
-    @Test func theLeaderWaitsForAGrantSpanFromTheArrivalOfTheReply() throws {
+    @Test func leaderCountsReadGrantFromArrivalOfTheReply() throws {
         var fixture = try Fixture.steady()
         let heartbeats = try fixture.beat(n1) { $0.to.node == n3 }
         fixture.pass(.milliseconds(40))
@@ -41,7 +41,7 @@ import Testing
         #expect(try fixture.write(at: n1) { $0.involves(n3) } >= fixture.settings.grantSpan(for: fixture.settings.lease))
     }
 
-    @Test func aFirstLeaseNeedsWhatWasShownWithoutItsHolder() throws {
+    @Test func newHolderServesNoReadsUntilItHasEarlierChosenSlots() throws {
         var fixture = try Fixture.steady()
         try fixture.write(at: n1) { $0.involves(n3) }
         let trial = fixture[n1].lastSlot.next
@@ -55,7 +55,7 @@ import Testing
 
     // MARK: When a slot becomes visible
 
-    @Test(arguments: [3, 5] as [UInt16]) func nobodyShowsASlotThatAHolderLacks(count: UInt16) throws {
+    @Test(arguments: [3, 5] as [UInt16]) func noReplicaLearnsASlotThatAHolderLacks(count: UInt16) throws {
         var fixture = try Fixture.steady(count)
         fixture.propose(["a"], at: n1)
         let held = try fixture.hold { $0.to.node == n3 }
@@ -67,7 +67,7 @@ import Testing
         #expect(fixture.groups.allSatisfy { $0.chosenUpTo == slot })
     }
 
-    @Test func aFollowerNeverExcusesAHolder() throws {
+    @Test func followerNeverStopsWaitingForAHolderOnItsOwn() throws {
         var fixture = try Fixture.steady()
         fixture.propose(["a"], at: n1)
         let held = try fixture.hold { $0.isMark || $0.involves(n3) }
@@ -95,14 +95,14 @@ import Testing
         #expect(fixture[n1].promised > ballot)
     }
 
-    @Test(arguments: [false, true]) func ofFiveVotersLeaderAndHolderAloneKeepNoLease(quiesces: Bool) throws {
+    @Test(arguments: [false, true]) func readLeaseExpiresWhenLeaderAndHolderLackAQuorum(quiesces: Bool) throws {
         var fixture = try Fixture.steady(5, quiesces: quiesces)
         let end = fixture.now + fixture.settings.lease
         try fixture.run(for: 250, cutOff: Set(fixture.members.dropFirst(2)))
         #expect(fixture.answersReads(n2) && !fixture.updated(n2).answersReads(at: end))
     }
 
-    @Test func aHolderThatPromisesDropsItsLeaseAndTakesNoOldGrant() throws {
+    @Test func promiseDropsTheReadLeaseAndVoidsOldGrants() throws {
         var fixture = try Fixture.steady()
         let grants = try fixture.beat(n1, holding: \.isReadGrant)
         fixture.step(n1, .handoverWanted)
@@ -111,14 +111,14 @@ import Testing
         #expect(fixture.leaderOfAll() == n2 && !fixture.answersReads(n3))
     }
 
-    @Test(arguments: [3, 5] as [UInt16]) func aSuccessorWaitsAGrantSpanForAHolderThatIsCutOff(count: UInt16) throws {
+    @Test(arguments: [3, 5] as [UInt16]) func newLeaderWaitsOutTheGrantOfAPartitionedHolder(count: UInt16) throws {
         var fixture = try Fixture.steady(count)
         fixture.step(n1, .handoverWanted)
         let pause = try fixture.wait(losing: { $0.involves(n3) }, until: { $0.leaderOfAll() == n2 })
         #expect(pause == fixture.settings.grantSpan(for: fixture.settings.lease))
     }
 
-    @Test func noOtherCandidateCanUseARelease() throws {
+    @Test func handoverDoesNotFreeOtherCandidatesFromReadLeases() throws {
         var fixture = try Fixture.steady()
         fixture.step(n1, .handoverWanted)
         try fixture.settle { $0.involves(n3) }
@@ -127,7 +127,7 @@ import Testing
         #expect(fixture.answersReads(n3) && fixture[n1].promised == promised)
     }
 
-    @Test func readLeasesAddNothingToTheOutageAfterALeadersDeath() throws {
+    @Test func readLeasesDoNotLengthenFailover() throws {
         let outages = try [ReadMode.lease, .everywhere].map { reads in
             var fixture = try Fixture.steady(reads: reads)
             return try fixture.wait(losing: { $0.involves(n1) }, until: { $0[n2].isReadable || $0[n3].isReadable })
@@ -149,7 +149,7 @@ import Testing
         #expect(try fixture.wait(until: { $0.answersReads(n2) }) < fixture.settings.lease)
     }
 
-    @Test func aConfigurationEndsAllReadLeasesUntilItGoverns() throws {
+    @Test func pendingConfigurationSuspendsAllReadLeases() throws {
         var fixture = try Fixture.steady()
         let grants = try fixture.beat(n1, holding: \.isReadGrant)
         fixture.step(n1, .membersWanted([n1, n2]))
@@ -170,7 +170,7 @@ import Testing
         #expect(fixture[n2].readStatus.leaseEnd == end)
     }
 
-    @Test(arguments: [ReadMode.lease, .quorum]) func aLeaderWithAnotherSettingWaitsForWhatItHasGranted(reads: ReadMode) throws {
+    @Test(arguments: [ReadMode.lease, .quorum]) func leaderWaitsOutReadLeasesAfterTheyAreDisabled(reads: ReadMode) throws {
         var fixture = try Fixture.steady()
         fixture.step(n1, .readsChanged(reads))
         #expect(try fixture.write(at: n1) { $0.involves(n3) } >= fixture.settings.lease)
@@ -179,7 +179,7 @@ import Testing
         try fixture.wait(until: { $0.readers == $0.members })
     }
 
-    @Test func heartbeatsThatAskedForNoLeaseGiveNone() throws {
+    @Test func heartbeatsSentInQuorumModeGiveNoLease() throws {
         var fixture = try Fixture.steady(reads: .quorum)
         fixture.step(n1, .readsChanged(.everywhere))
         #expect(fixture.readers.isEmpty)
@@ -187,7 +187,7 @@ import Testing
         #expect(fixture.readers == [n1])
     }
 
-    @Test func aFollowerThatTrustsNoClockDropsItsLease() throws {
+    @Test func followerInQuorumModeDropsItsReadLease() throws {
         var fixture = try Fixture.steady()
         fixture.step(n2, .readsChanged(.quorum))
         try fixture.beat(n1, times: 1)
@@ -204,7 +204,7 @@ import Testing
         #expect(pause > .zero && pause < fixture.settings.lease * 2)
     }
 
-    @Test func aQuiescentGroupFollowsTheSetting() throws {
+    @Test func quiescentGroupAppliesReadModeChanges() throws {
         var fixture = try Fixture.steady(reads: .lease, quiesces: true)
         for (reads, readers) in [(ReadMode.everywhere, fixture.members), (.lease, [n1])] {
             fixture.step(n1, .readsChanged(reads))
@@ -213,7 +213,7 @@ import Testing
         }
     }
 
-    @Test func aQuiescentGroupExcusesAHolderThatIsAwayAndAdmitsItAgain() throws {
+    @Test func quiescentGroupDropsAnAbsentHolderAndReadmitsIt() throws {
         var fixture = try Fixture.steady(quiesces: true)
         try fixture.run(for: 3_000, cutOff: [n3])
         #expect(fixture[n1].holders == [n2] && fixture.readers == [n1, n2] && fixture[n1].status.isQuiescent)
@@ -221,7 +221,7 @@ import Testing
         #expect(fixture.readers == fixture.members && fixture[n1].status.isQuiescent)
     }
 
-    @Test func aNodesGrantNeedsTheGroupsBitAndAProbeFromAfterTheFirstLease() throws {
+    @Test func nodeReadGrantNeedsTheGroupListedAndARecentProbe() throws {
         var fixture = try Fixture.steady(quiesces: true)
         let sent = fixture.leases[n1]?.tick(at: fixture.now).messages.first { $0.to == n2 }
         guard case .heartbeat(let real)? = sent?.message, let probe = real.answeredProbe else { throw Violation(description: "no probe") }

@@ -25,7 +25,7 @@ import Testing
     private func contents(_ fixture: Fixture) -> [Entry.Content] { fixture.applied[0].map(\.entry.content) }
 
     /// Paxos Made Simple, §3.
-    @Test func whatNobodyReportsBelowAReportedSlotIsFilledWithNoOperations() throws {
+    @Test func newLeaderFillsLogGapsWithNoOperations() throws {
         var fixture = try makeCandidate()
         fixture.handle(promise([SlottedEntry(slot: Slot(3), entry: entry("c"))], fixture), from: n2, at: n1)
         try fixture.settle()
@@ -33,7 +33,7 @@ import Testing
     }
 
     /// The acceptor has learned of more chosen slots before it sends its promise again. Parts of the two versions do not form one promise.
-    @Test func partsOfTwoSendingsAreNotOnePromise() throws {
+    @Test func partsOfTwoPromiseVersionsAreNotCombined() throws {
         var fixture = try makeCandidate()
         let first = SlottedEntry(slot: Slot(1), entry: entry("a"))
         let second = SlottedEntry(slot: Slot(2), entry: entry("b"))
@@ -48,7 +48,7 @@ import Testing
     }
 
     /// While a node has the maximum number of candidates, its other replicas wait and try again.
-    @Test func whoMayNotStandLeavesTheElectionToOthersForAWhile() throws {
+    @Test func replicaThatMayNotCampaignRetriesLater() throws {
         var fixture = try Fixture(leader: n1)
         try fixture.settle()
         var group = fixture[n2]
@@ -59,7 +59,7 @@ import Testing
         #expect(group.step(.ticked(random: 0), at: group.deadline).status.isCandidate)
     }
 
-    @Test func thoseWhoWaitForATurnAskAtDifferentTimes() throws {
+    @Test func postponedCampaignsAreJittered() throws {
         var fixture = try Fixture(leader: n1)
         try fixture.settle()
         var (one, other) = (fixture[n2], fixture[n2])
@@ -86,7 +86,7 @@ import Testing
         #expect(fixture[n1].leads == ballot)
     }
 
-    @Test func whoseTableIsNotRolledForwardDoesNotStand() throws {
+    @Test func replicaDoesNotCampaignUntilItsTableIsRolledForward() throws {
         var settings = Settings()
         settings.chosenLagSlotsMax = 1
         var fixture = try Fixture(settings: settings)
@@ -112,7 +112,7 @@ import Testing
     }
 
     /// The acceptor that knows more may have lost its rows and its table since. If the candidate waited for them, nobody could lead.
-    @Test func whoKnowsMoreThanAQuorumIsNotWaitedFor() throws {
+    @Test func candidateWithAQuorumDoesNotWaitForAnAcceptorAheadOfIt() throws {
         var fixture = try makeCandidate()
         fixture.handle(promise([], chosen: Slot(2), fixture), from: n2, at: n1)
         #expect(fixture[n1].leads == nil)
@@ -124,7 +124,7 @@ import Testing
     }
 
     /// No replica is bootstrapped until all have reported that they stored the initial members. So this one must have lost them.
-    @Test func aLedgerThatForgotTheFirstMembersIsNoMembers() throws {
+    @Test func replicaThatLostTheInitialMembersBecomesANonMember() throws {
         var fixture = try Fixture(isBootstrapped: false)
         fixture.handle(.introduction(Introduction(stage: .bootstrapped, members: fixture.genesis, wantsAnswer: false)), from: n2, at: n1)
         try fixture.sync(n1)
@@ -132,7 +132,7 @@ import Testing
         #expect(fixture.notices.last == .isNotMember(.knowsNothing(ofGroupOf: n2)))
     }
 
-    @Test func aReplicaThatTheFirstMembersKnowByAnotherIncarnationIsNoMember() throws {
+    @Test func replicaKnownByAnotherIncarnationBecomesANonMember() throws {
         var fixture = try Fixture(isBootstrapped: false)
         var members = fixture.genesis
         members[0] = Configuration.Member(node: n1, incarnation: Incarnation(rawValue: 99), isVoter: true)

@@ -48,7 +48,7 @@ import Testing
         #expect(fixture[leader].appliedUpTo == fixture[leader].lastSlot)
     }
 
-    @Test func aNewcomerAsksAFollowerAtOnceForASnapshotThatAdmitsIt() throws {
+    @Test func newcomerImmediatelyAsksAFollowerForASnapshot() throws {
         var fixture = try makeBench()
         fixture.step(n1, .replacementWanted(n3))
         let admission = fixture[n1].lastSlot
@@ -57,7 +57,7 @@ import Testing
         #expect(fixture.needs.map(\.need.peer) == [n2])
     }
 
-    @Test func aReplacementWaitsForNoTimerButHeartbeats() throws {
+    @Test func replacementCompletesWithinThreeHeartbeats() throws {
         var fixture = try makeBench(alpha: 4096)
         fixture.step(n1, .replacementWanted(n3))
         try fixture.settle()
@@ -67,7 +67,7 @@ import Testing
         #expect(member(fixture, n3, at: n1)?.isVoter == true)
     }
 
-    @Test func aLeaderHearsOfALearnerThatWaitsForItsSnapshot() throws {
+    @Test func learnerStaysInContactWhileWaitingForItsSnapshot() throws {
         var fixture = try makeBench()
         fixture.step(n1, .replacementWanted(n3))
         try fixture.live(30)
@@ -75,7 +75,7 @@ import Testing
     }
 
     /// The configuration with the lost incarnation still governs the slots within α of the change.
-    @Test func aNewLifeDoesNotVoteInThePlaceOfTheLostOne() throws {
+    @Test func newIncarnationDoesNotVoteInPlaceOfTheLostOne() throws {
         var fixture = try makeBench(alpha: 4096, fillsWindow: false)
         fixture.step(n1, .replacementWanted(n3))
         try fixture.live(4)
@@ -95,7 +95,7 @@ import Testing
     }
 
     /// Neither a lease nor an election may depend on the new incarnation.
-    @Test func aNewLifeNeitherElectsNorConfirms() throws {
+    @Test func newIncarnationCountsForNeitherElectionsNorLeases() throws {
         var fixture = try makeBench(alpha: 4096, fillsWindow: false)
         fixture.step(n1, .replacementWanted(n3))
         try fixture.live(4)
@@ -150,7 +150,7 @@ import Testing
         #expect(fixture.mail.contains { $0.to.node == n3 })
     }
 
-    @Test func aConfigurationSoonGovernsWhereNobodyWrites() throws {
+    @Test func idleLeaderFillsSlotsUntilConfigurationTakesEffect() throws {
         var fixture = try makeBench(alpha: 1024)
         fixture.step(n1, .replacementWanted(n3))
         try fixture.live(30)
@@ -162,7 +162,7 @@ import Testing
     }
 
     /// The snapshot contains more than α slots of the current ballot, and the leader keeps none of them in memory.
-    @Test func aLearnerAcknowledgesWhatItsSnapshotBrought() throws {
+    @Test func learnerAcknowledgesTheSlotsInItsSnapshot() throws {
         var settings = Settings()
         settings.alpha = 16
         settings.retainedEntriesMax = 2
@@ -181,7 +181,7 @@ import Testing
         #expect(member(fixture, n3, at: n1)?.isVoter == true)
     }
 
-    @Test func aLaterLeaderGoesOnWithWhatAnEarlierOneBegan() throws {
+    @Test func newLeaderFinishesAReplacementInProgress() throws {
         var fixture = try makeBench(alpha: 1024)
         fixture.step(n1, .replacementWanted(n3))
         try fixture.live(1) { if case .accept(let message) = $0.message { message.first > Slot(500) } else { false } }
@@ -196,7 +196,7 @@ import Testing
     }
 
     /// The leader has no entries in memory to send, and no client writes.
-    @Test func aLearnerGetsItsVoteInAnIdleGroup() throws {
+    @Test func learnerIsPromotedInAnIdleGroup() throws {
         var settings = Settings()
         settings.alpha = 8
         settings.retainedBytesMax = 0
@@ -213,7 +213,7 @@ import Testing
         #expect(member(fixture, n3, at: n1)?.isVoter == true)
     }
 
-    @Test func aMemberWhosePlaceIsTakenLosesItsMembership() throws {
+    @Test func replacedMemberBecomesANonMember() throws {
         var fixture = try makeBench()
         let lost = ReplicaIdentity(node: n3, incarnation: Fixture.incarnation(n3), boot: Boot(rawValue: 9))
         var settings = Settings()
@@ -228,7 +228,7 @@ import Testing
     }
 
     /// A snapshot does not restore the promises that the voter has lost.
-    @Test func aVoterThatForgotItsPromisesDoesNotComeBackUnderTheSameIncarnation() throws {
+    @Test func wipedVoterCannotRejoinUnderTheSameIncarnation() throws {
         var fixture = try makeBench()
         try replace(&fixture)
         #expect(member(fixture, n3, at: n1)?.isVoter == true)
@@ -247,7 +247,7 @@ import Testing
     }
 
     /// The snapshot marks the ledger as bootstrapped. A write that marks it as not a member must not come after that.
-    @Test func nobodyAsksForASnapshotBeforeItsLedgerSaysThatItIsNoMember() throws {
+    @Test func snapshotIsRequestedOnlyAfterNonMembershipIsDurable() throws {
         var fixture = try Fixture()
         fixture.wipe(n3, incarnation: 999)
         fixture.handle(.introduction(Introduction(stage: .bootstrapped, members: fixture.genesis, wantsAnswer: false)), from: n1, at: n3)
@@ -263,7 +263,7 @@ import Testing
     }
 
     /// The replica requested the snapshot before it was removed from the group.
-    @Test func nobodyBecomesAMemberBySnapshotBeforeItsLedgerSaysThatItIsNone() throws {
+    @Test func snapshotDoesNotAdmitReplicaBeforeNonMembershipIsDurable() throws {
         var fixture = try Fixture()
         let members = place(fixture, incarnation: Incarnation(rawValue: 999)).members
         fixture.step(

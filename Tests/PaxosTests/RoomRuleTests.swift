@@ -17,7 +17,7 @@ import Testing
         try fixture.settle()
     }
 
-    @Test func leadershipGoesWhereThereIsRoom() throws {
+    @Test func leadershipMovesToANodeWithFreeSpace() throws {
         var fixture = try makeBench()
         for index in fixture.groups.indices { fixture.groups[index].preferredLeader = n1 }
         try setRoom(false, at: [n1, n2], &fixture)
@@ -34,7 +34,7 @@ import Testing
         #expect(fixture[n1].isReadable)
     }
 
-    @Test func aLeaderWithoutRoomRefusesWritesWhereNobodyCanTakeOver() throws {
+    @Test func leaderRefusesWritesWhenAllDisksAreFull() throws {
         var fixture = try makeBench()
         #expect(!fixture[n1].refusesWrites)
         try setRoom(false, at: fixture.members, &fixture)
@@ -45,7 +45,7 @@ import Testing
         #expect(!fixture[n1].refusesWrites)
     }
 
-    @Test func oneFollowerWithoutRoomStopsNobody() throws {
+    @Test func oneFullFollowerBlocksNoWritesAndGetsNoHandover() throws {
         var fixture = try makeBench()
         try setRoom(false, at: [n2], &fixture)
         try fixture.live(4)

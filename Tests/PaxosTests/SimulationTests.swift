@@ -35,7 +35,7 @@ import Testing
             holdersChecked: cluster.holdersChecked)
     }
 
-    @Test(arguments: [false, true]) func furtherSeedsKeepEveryPromise(hasLosses: Bool) throws {
+    @Test(arguments: [false, true]) func randomSimulationsKeepAllInvariants(hasLosses: Bool) throws {
         let seeds = TestSeeds.some(20)
         print("core simulation\(hasLosses ? " with losses" : ""): seeds \(seeds[0]) to \(seeds[seeds.count - 1])")
         let isVerbose = ProcessInfo.processInfo.environment["DECREE_TRACE"] != nil
@@ -62,7 +62,7 @@ import Testing
         #expect((total.losses > 0) == hasLosses && (total.snapshots > 0) == hasLosses)
     }
 
-    @Test(arguments: [false, true]) func marksAndReadLeasesKeepEveryPromise(hasLosses: Bool) throws {
+    @Test(arguments: [false, true]) func simulationsWithMarksAndReadLeasesKeepAllInvariants(hasLosses: Bool) throws {
         let runs = try TestSeeds.some(15).map { try Self.run(seed: $0, hasLosses: hasLosses, isDistant: true) }
         #expect(runs.contains { $0.earlyChoices > 0 } && runs.contains { $0.holdersChecked > 0 })
     }
@@ -70,7 +70,7 @@ import Testing
     /// Regression seeds. They reproduce a defect only as long as the simulation draws its random numbers in the same way. `CoreRuleTests`
     /// and `MembershipRuleTests` therefore state each of these rules directly.
     @Test(arguments: [2, 7, 9, 25, 38, 57, 80, 90, 2900, 2908, 2988, 4048, 22285] as [UInt64])
-    func aSeedThatFoundAFaultRunsThrough(seed: UInt64) throws {
+    func regressionSeedsPass(seed: UInt64) throws {
         let run = try Self.run(seed: seed)
         #expect(run.acknowledged > 0)
     }
@@ -80,7 +80,7 @@ import Testing
     /// - 500000000878: every replica waits for a snapshot from one that has lost its table and compacted its log, and nobody leads.
     /// - 500000001122: a learner installs a snapshot before its ledger says that it is not a member, and that write then comes last.
     @Test(arguments: [870_505_914_375, 500_000_000_878, 500_000_001_122] as [UInt64])
-    func aSeedWithLossesThatFoundAFaultRunsThrough(seed: UInt64) throws {
+    func regressionSeedsWithDataLossPass(seed: UInt64) throws {
         let run = try Self.run(seed: seed, hasLosses: true)
         #expect(run.snapshots > 0)
     }

@@ -55,14 +55,14 @@ import Testing
         #expect(run.leaders == [1])
     }
 
-    @Test func aShortBurstMovesNothing() throws {
+    @Test func shortBurstOfSlowSyncsCausesNoHandover() throws {
         var run = try Run()
         try run.go(seconds: 2, syncs: [200, 2, 2])
         try run.go(seconds: 10, syncs: [2, 2, 2], writes: false)
         #expect(run.leaders == [1])
     }
 
-    @Test func aDiskThatIsSlowAgainAndAgainStopsGettingLeadershipBack() throws {
+    @Test func repeatedlySlowDiskStopsRegainingLeadership() throws {
         var run = try Run()
         for _ in 0..<5 {
             try run.go(seconds: 4, syncs: [100, 2, 2])

@@ -34,7 +34,7 @@ import Testing
 
     /// A round trip to n3 takes 100 ms, in which the leader proposes 40 of α = 64 slots. It keeps no applied entries, so n3 has to fetch
     /// what it has missed.
-    @Test func aDistantFollowerOvertakesSteadyWrites() throws {
+    @Test func distantFollowerCatchesUpUnderSteadyWrites() throws {
         var settings = Settings()
         settings.alpha = 64
         settings.retainedEntriesMax = 0
@@ -61,7 +61,7 @@ import Testing
     }
 
     /// The promise takes 2 s, and each of its parts 150 ms. A candidate that gave up after 400 ms would never finish.
-    @Test func aCandidacyGoesOnWhilePartsOfAPromiseCome() throws {
+    @Test func candidacyContinuesWhilePromisePartsArrive() throws {
         var links = try makeOpenLinks(Self.count, bytesPerMillisecond: 200)
         #expect(try links.run(milliseconds: 4_000) { $0[n2].leads != nil || $0[n3].leads != nil })
         let stood = links.fixture.notices.count { if case .isCandidate = $0 { true } else { false } }
@@ -69,7 +69,7 @@ import Testing
         #expect(links.bytesSent < 2 * Self.count * Self.entryBytes, "what is on its way is not sent again")
     }
 
-    @Test func aPromiseThatIsOnItsWayIsNotSentAgain() throws {
+    @Test func promiseInFlightIsNotResent() throws {
         var fixture = try makeOpenLinks(9, bytesPerMillisecond: 1).fixture
         fixture.pass(fixture.settings.electionTimeout)
         let ballot = Ballot(round: 9, node: n3)
@@ -88,7 +88,7 @@ import Testing
 
     /// With five nodes, a candidate needs three promises. Nodes that have promised receive only the message that the candidate is still
     /// working. They must not become candidates meanwhile.
-    @Test func whoHasPromisedWaitsForACandidateThatIsStillAtWork() throws {
+    @Test func acceptorsWaitForACandidateThatIsMakingProgress() throws {
         var links = try makeOpenLinks(Self.count, of: 5, bytesPerMillisecond: 200)
         #expect(try links.run(milliseconds: 4_000) { fixture in fixture.members.contains { $0 != n1 && fixture[$0].leads != nil } })
         let stood = links.fixture.notices.count { if case .isCandidate = $0 { true } else { false } }
@@ -96,7 +96,7 @@ import Testing
     }
 
     /// The new leader proposes all entries again. Each message takes longer than two heartbeat intervals.
-    @Test(arguments: [false, true]) func whatASlowLinkCarriesIsNotTakenForLost(knowsStreams: Bool) throws {
+    @Test(arguments: [false, true]) func entriesInFlightOnASlowLinkAreRarelyResent(knowsStreams: Bool) throws {
         var links = try makeOpenLinks(Self.count, bytesPerMillisecond: 200, knowsStreams: knowsStreams)
         let last = Slot(UInt64(Self.count))
         #expect(try links.run(milliseconds: 12_000) { max($0[n2].chosenUpTo, $0[n3].chosenUpTo) > last })
@@ -105,7 +105,7 @@ import Testing
 
     /// Entries are proposed faster than the links carry them. Acknowledgements come one after the other, each long after its entry was
     /// sent, and a long message then keeps them waiting for a while.
-    @Test(arguments: [false, true]) func aQueueOnALinkIsNotTakenForALoss(knowsStreams: Bool) throws {
+    @Test(arguments: [false, true]) func queueingDelayIsNotMistakenForLoss(knowsStreams: Bool) throws {
         var fixture = try makeFixture(entriesInAMessage: 12, knowsStreams: knowsStreams)
         try fixture.elect(n1)
         for number in 1...20 { fixture.propose([text(number)], at: n1) }
@@ -147,7 +147,7 @@ import Testing
     }
 
     /// n2 gets the burst immediately, so it is chosen long before it reaches n3.
-    @Test func aFollowerDoesNotFetchWhatIsOnItsStream() throws {
+    @Test func followerDoesNotFetchEntriesInFlightOnItsStream() throws {
         var fixture = try makeBurst()
         let toSlowFollower = fixture.mail.filter { $0.to.node == n3 }
         try fixture.settle { $0.to.node == n3 }
@@ -194,14 +194,14 @@ import Testing
     }
 
     /// One message with entries takes a second, longer than a peer's first timeout.
-    @Test func aFetchOverASlowLinkGoesOn() throws {
+    @Test func fetchOverASlowLinkCompletesWithFewResends() throws {
         var links = SlowLinks(try makeLaggard(), bytesPerMillisecond: 30)
         #expect(try links.run(milliseconds: 60_000, until: hasCaughtUp))
         #expect(links.bytesSent < 4 * Self.count * Self.entryBytes, "what is on its way is not sent again and again")
     }
 
     /// With one message per round trip it would take 5.6 s.
-    @Test func aFetchAsksForMoreAtOnceWhereTheWayIsLong() throws {
+    @Test func fetchRequestsMorePerRoundTripAtHighLatency() throws {
         var links = SlowLinks(try makeLaggard(), bytesPerMillisecond: 1_000_000, delay: .milliseconds(200))
         #expect(try links.run(milliseconds: 4_000, until: hasCaughtUp))
     }

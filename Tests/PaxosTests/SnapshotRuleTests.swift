@@ -32,7 +32,7 @@ import Testing
         return fixture
     }
 
-    @Test func whatNoLogHoldsIsAskedForAsASnapshotOnce() throws {
+    @Test func replicaBehindAllLogsRequestsOneSnapshot() throws {
         var fixture = try makeBench()
         try fixture.live(10)
         #expect(fixture.needs.count == 1 && fixture.needs[0].node == n3 && fixture.needs[0].need.atLeast == Slot(4))
@@ -46,7 +46,7 @@ import Testing
         #expect(fixture.applied[2].map(\.slot) == [Slot(1)] + (6...fixture[n1].appliedUpTo.rawValue).map { Slot($0) })
     }
 
-    @Test(arguments: [true, false]) func onlyWithATableAndWithoutALeaderTheWaitIsGivenUp(hasTable: Bool) throws {
+    @Test(arguments: [true, false]) func snapshotWaitIsAbandonedOnlyWithATableAndNoLeader(hasTable: Bool) throws {
         var fixture = try hasTable ? makeBench() : makeBenchWithoutTable()
         try fixture.live(10)
         var group = fixture[n3]
@@ -71,7 +71,7 @@ import Testing
         #expect(fixture.notices.isEmpty && fixture.mail.isEmpty)
     }
 
-    @Test func aPrepareBelowTheCompactionPointIsAnsweredWithWhatIsChosen() throws {
+    @Test func prepareBelowCompactionPointIsAnsweredWithChosenIndex() throws {
         var fixture = try makeBench()
         fixture.restart(n1)
         fixture.pass(fixture.settings.electionTimeout)
@@ -108,7 +108,7 @@ import Testing
         #expect(!asksForVotes)
     }
 
-    @Test func whoHasNeitherTheRowsNorATableOffersNothing() throws {
+    @Test func replicaWithoutLogOrTableOffersNoEntriesOrSnapshot() throws {
         var fixture = try makeBenchWithoutTable()
         fixture.mail = []
         fixture.handle(.fetch(Fetch(from: Slot(1), through: Slot(5))), from: n2, at: n3)
@@ -116,7 +116,7 @@ import Testing
         #expect(answers.map(\.compactedUpTo) == [.none] && answers.allSatisfy(\.entries.isEmpty))
     }
 
-    @Test func rowsBehindTheSnapshotComeFromTheOwnLedger() throws {
+    @Test func entriesAfterTheSnapshotAreReplayedFromTheLocalLedger() throws {
         var fixture = try makeBenchWithoutTable()
         try fixture.live(4)
         fixture.propose(["more"], at: n1)
@@ -129,7 +129,7 @@ import Testing
         #expect(fixture[n3].staleness(at: fixture.now) != nil)
     }
 
-    @Test func whatWasAcceptedAboveASnapshotStays() throws {
+    @Test func entriesAcceptedAboveASnapshotSurviveItsInstallation() throws {
         var fixture = try makeBench()
         try fixture.live(2)
         fixture.stalled = [n2]
@@ -145,7 +145,7 @@ import Testing
         #expect(fixture.ledgers[2][last]?.content == .command(Array("open".utf8)))
     }
 
-    @Test func anOlderSnapshotIsNotHeardOf() throws {
+    @Test func olderSnapshotIsIgnored() throws {
         var fixture = try makeBench()
         let before = fixture[n2]
         fixture.step(

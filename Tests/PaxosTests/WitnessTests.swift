@@ -23,7 +23,7 @@ import Testing
     private func without(_ node: NodeID) -> (Envelope) -> Bool { { $0.from.node == node || $0.to.node == node } }
 
     @Test(arguments: [0, 1, 0x7769_746E_0000_0000, 0x7769_746E_0000_0007, UInt64.max])
-    func anIncarnationHasTheRoleThatItWasMadeFor(random: UInt64) {
+    func incarnationEncodesTheWitnessRole(random: UInt64) {
         for isWitness in [false, true] {
             let incarnation = Incarnation(random: random, isWitness: isWitness)
             #expect(incarnation.isWitness == isWitness && incarnation != .unknown)
@@ -54,7 +54,7 @@ import Testing
         #expect(fixture[n3].storedByAll == before.next)
     }
 
-    @Test func aWitnessWithoutTheLogMakesNobodyWaitForASnapshot() throws {
+    @Test func compactedWitnessMakesNoReplicaWaitForASnapshot() throws {
         var (fixture, leader, other) = try makeGroup()
         fixture.propose(["a", "b"], at: leader)
         try fixture.live(20, losing: without(other))
@@ -65,7 +65,7 @@ import Testing
         #expect(fixture.leaderOfAll() != nil && fixture[other].chosenUpTo == fixture[leader].chosenUpTo)
     }
 
-    @Test func aWitnessNeitherGetsNorTakesAHandover() throws {
+    @Test func witnessIsNeverOfferedAHandoverAndIgnoresOne() throws {
         var (fixture, leader, other) = try makeGroup()
         let ballot = try #require(fixture[leader].leads)
         fixture.groups[fixture.index(leader)].preferredLeader = n3
@@ -91,7 +91,7 @@ import Testing
         for count in start.bytes.indices { #expect(LogStart(bytes: Array(start.bytes.prefix(count))) != start) }
     }
 
-    @Test func aLearnerFindsOutFromTheWitnessThatItVotes() throws {
+    @Test func learnerFindsOutAboutItsPromotionFromTheWitness() throws {
         var (fixture, leader, other) = try makeGroup()
         fixture.wipe(other, incarnation: 999)
         try fixture.live(20)
@@ -109,7 +109,7 @@ import Testing
         #expect(fixture.leaderOfAll() == other)
     }
 
-    @Test func witnessesNeverBecomeAQuorum() throws {
+    @Test func witnessesAloneNeverFormAQuorum() throws {
         let refused = try bootstrap(witnesses: [n2, n3])
         #expect(!refused[n1].isBootstrapped && refused.notices.contains(.cannotBootstrap(.tooManyWitnesses)))
         var (fixture, leader, other) = try makeGroup()
@@ -120,7 +120,7 @@ import Testing
     }
 
     /// Releases before 0.4.0 store no initial level, and the level rises only while all members answer.
-    @Test func aGroupThatIsLeftAtTheFirstLevelReplacesItsWitness() throws {
+    @Test func groupStillAtLevelOneCanReplaceItsWitness() throws {
         var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
         let genesis = fixture.genesis.dropLast() + [Configuration.Member(node: n3, incarnation: Incarnation(random: 1, isWitness: true))]
         let first = ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: Array(genesis)))
@@ -142,7 +142,7 @@ import Testing
         #expect(fixture.groups.allSatisfy { !$0.isBootstrapped })
     }
 
-    @Test func aGroupWithAWitnessIsQuiescent() throws {
+    @Test func groupWithAWitnessBecomesQuiescent() throws {
         var (fixture, _, _) = try makeGroup(quiesces: true)
         try fixture.live(40) { envelope in
             Issue.record("a quiescent group sends \(envelope.message)")

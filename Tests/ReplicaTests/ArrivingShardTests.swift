@@ -145,7 +145,7 @@ import Testing
         router.switchClusterMap(merged, shards: (isRemoved ? [] : [low]) + [middle, high])
     }
 
-    @Test func aCountFindsTheKeysThatMoveWhileItRuns() throws {
+    @Test func keyCountIncludesKeysThatMoveWhileItRuns() throws {
         append("1", to: "x")
         try run()
         try takeUpMap()
@@ -162,7 +162,7 @@ import Testing
         #expect(world.replies.count == 2, "once the keys have arrived, all shards are asked at once")
     }
 
-    @Test func aCountStartsOverIfKeysMoveAfterTheirSourceHasAnswered() throws {
+    @Test func keyCountRestartsIfKeysMoveAfterTheirSourceAnswered() throws {
         append("1", to: "n")
         try run()
         try takeUpMap()
@@ -205,7 +205,7 @@ import Testing
         #expect(world.replies.count == 2 && middle.value("n") == "12")
     }
 
-    @Test(arguments: [false, true]) func aRefusedWriteIsNotRetriedBehindALaterOne(keysMoveOn: Bool) throws {
+    @Test(arguments: [false, true]) func refusedWriteIsNotRetriedAfterALaterWriteRan(keysMoveOn: Bool) throws {
         router.switchClusterMap(try Self.cluster([("low", "..m", nil), ("middle", "m..", "low")]), shards: [low, middle])
         append("0", to: "n")
         try run()
@@ -244,7 +244,7 @@ import Testing
         #expect(found == [bytes("n"), bytes("x")])
     }
 
-    @Test func keysAreServedWhereTheyAreThroughTwoSplits() throws {
+    @Test func writesFollowTheirKeyThroughTwoSplits() throws {
         try takeUpMap()
         append("1", to: "x")
         try run()
@@ -261,7 +261,7 @@ import Testing
     }
 
     /// A client sends several commands without waiting for answers. The keys are handed over in between.
-    @Test func commandsKeepTheirOrder() throws {
+    @Test func pipelinedCommandsKeepTheirOrderDuringHandover() throws {
         try takeUpMap()
         #expect(try get("m") == .outcome(.value(nil)))
         for text in ["1", "2"] { append(text, to: "m") }
@@ -279,7 +279,7 @@ import Testing
     }
 
     /// The new shard has recorded nothing, so it would take the commands.
-    @Test func aRefusalForOtherKeysSendsNothingToAShardWithoutKeys() throws {
+    @Test func refusalForOtherKeysDoesNotRerouteToAnEmptyShard() throws {
         try low.table.run(.write(Append(key: bytes("x"), value: bytes("old"))))
         try takeUpMap(highFrom: "low")
         try handOver(from: "m", to: "t", low, middle)()
@@ -299,7 +299,7 @@ import Testing
         #expect(high.table.table.appliedUpTo == 1, "it has only its session")
     }
 
-    @Test(arguments: [false, true]) func aFinishedSplitNeedsNoFormerShard(wasUsedBefore: Bool) throws {
+    @Test(arguments: [false, true]) func readAfterASplitSucceedsWhileSourceShardsAreDown(wasUsedBefore: Bool) throws {
         try low.table.run(.write(Append(key: bytes("x"), value: bytes("kept"))))
         try takeUpMap()
         if wasUsedBefore { #expect(try get("x") == found("kept")) }
@@ -311,14 +311,14 @@ import Testing
         #expect(try reply(to: .localReplicaQuery(.get(key: bytes("x")))) == found("kept"))
     }
 
-    @Test func aSplitThatHasNotBegunNeedsNoNewShard() throws {
+    @Test func readBeforeASplitSucceedsWhileNewShardsAreDown() throws {
         try low.table.run(.write(Append(key: bytes("x"), value: bytes("kept"))))
         try takeUpMap()
         (middle.isDown, high.isDown) = (true, true)
         #expect(try get("x") == found("kept"))
     }
 
-    @Test func theFailureOfTheShardThatHasTheKeysIsTold() throws {
+    @Test func clientGetsTheFailureOfTheShardThatOwnsTheKey() throws {
         try takeUpMap()
         low.isDown = true
         #expect(try get("x") == nil)
@@ -328,7 +328,7 @@ import Testing
 
     /// The source shard has handed the keys over, but the local replica of the target has not yet applied the start of the transfer. It
     /// would find nothing, without refusing the read.
-    @Test(arguments: [false, true]) func aLocalReadWaitsUntilTheKeysAreHere(isScan: Bool) throws {
+    @Test(arguments: [false, true]) func localReadWaitsUntilTheLocalReplicaHasTheKeys(isScan: Bool) throws {
         try low.table.run(.write(Append(key: bytes("m"), value: bytes("kept"))))
         try takeUpMap()
         middle.local = middle.table
@@ -344,7 +344,7 @@ import Testing
         #expect(world.replies == [isScan ? .outcome(.page(next: next, keys: [bytes("m")])) : found("kept")])
     }
 
-    @Test func aCommandDoesNotWaitForEver() throws {
+    @Test func commandTimesOutIfHandoverNeverFinishes() throws {
         try takeUpMap()
         try handOver(from: "m", low, middle)
         append("1", to: "m")
@@ -353,7 +353,7 @@ import Testing
     }
 
     /// `FLUSHALL` names no key. It waits for the hand-over, and has to reach the keys that `high` has yet to get.
-    @Test func allKeysAreDeletedWhereTheyAre() throws {
+    @Test func flushDuringHandoverDeletesKeysInAllShards() throws {
         for key in ["a", "m", "x"] { try low.table.run(.write(Append(key: bytes(key), value: [1]))) }
         try takeUpMap()
         let finish = try handOver(from: "m", low, middle)
@@ -395,7 +395,7 @@ import Testing
         #expect(try reply(to: .command(.mutation(load))) == .outcome(.failed(.libraryExists)))
     }
 
-    @Test func aNodeWithAnOldMapDoesNotPassOverMovedKeys() throws {
+    @Test func staleMapFailsWholeKeyspaceCommandsAfterKeysMoved() throws {
         for key in ["a", "m"] { try low.table.run(.write(Append(key: bytes(key), value: [1]))) }
         #expect(try reply(to: .totalKeyCount(isLocal: false)) == .outcome(.integer(2)))
         try handOver(from: "m", low, middle)()

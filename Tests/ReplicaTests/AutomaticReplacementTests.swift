@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test(arguments: ClusterSettings.Replacement.allCases, [1, 3] as [UInt16])
-    func anEmptyReplicaJoinsOnlyWithTheSetting(replacement: ClusterSettings.Replacement, node: UInt16) {
+    func emptyReplicaJoinsOnlyWithAutomaticReplacement(replacement: ClusterSettings.Replacement, node: UInt16) {
         let world = started(replacement)
         wipe(node, in: world)
         #expect(isMember(node, in: world) == (replacement == .automatic))
@@ -37,7 +37,7 @@ import Testing
     }
 
     /// A newcomer with an old snapshot has the same configurations as a former member, under another incarnation.
-    @Test(arguments: [false, true]) func aFormerMembersDirectoryIsLeftAlone(isNewcomer: Bool) {
+    @Test(arguments: [false, true]) func formerMembersDirectoryDoesNotRejoinUntilWiped(isNewcomer: Bool) {
         let world = started(.automatic)
         world[3].crash()
         let former = world[3].disk

@@ -8,7 +8,7 @@ import Testing
 
 /// Tests a node's writes to a leader that the test simulates.
 @Suite struct BacklogTests {
-    @Test(arguments: [false, true]) func aTimeoutCountsFromTheLastAnswerBeforeItsCommand(areDeferred: Bool) throws {
+    @Test(arguments: [false, true]) func writeTimeoutRestartsWithEachAnswerToAnEarlierWrite(areDeferred: Bool) throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var session = SessionID.none
         var replies: [ServiceReply] = []
@@ -56,7 +56,7 @@ import Testing
         #expect(replies.count == 4, "a repeated refusal is no progress")
     }
 
-    @Test func aRefusedTransactionSendsNoWriteOfAnotherConnectionAgain() throws {
+    @Test func refusedTransactionDoesNotResendOtherConnectionsWrites() throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var sent: [(session: SessionID, sequence: UInt64, previous: UInt64)] = []
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
@@ -80,7 +80,7 @@ import Testing
         #expect(sent.count { $0.sequence == 3 } == 2)
     }
 
-    @Test(arguments: [1, 100_000]) func aSilentLeaderHoldsBackOnlyWritesThatMayFillTheLink(byteCount: Int) throws {
+    @Test(arguments: [1, 100_000]) func onlyLargeWritesAreHeldBackFromASilentLeader(byteCount: Int) throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var sent: [(session: SessionID, sequence: UInt64)] = []
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
@@ -96,7 +96,7 @@ import Testing
     }
 
     @Test(arguments: [(1, false, 5), (400_000, false, 3), (5_000_000, false, 2), (9_000_000, true, 3)])
-    func aLargeWriteGetsTimeToCrossANarrowLink(byteCount: Int, losesStream: Bool, copies: Int) throws {
+    func largerWritesAreResentLessOften(byteCount: Int, losesStream: Bool, copies: Int) throws {
         let (clock, leader) = (try LoneShard(requestTimeout: .milliseconds(5000)), NodeID(rawValue: 2))
         var sent: [(session: SessionID, sequence: UInt64)] = []
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
@@ -132,7 +132,7 @@ import Testing
         #expect(failedCount == 5000 && Set(sessions).count == 2)
     }
 
-    @Test func aWriteNamesTheOneBeforeItThatWaitsInTheLog() throws {
+    @Test func writeNamesItsConnectionsDeferredWriteAsPredecessor() throws {
         let (clock, leader, connection) = (try LoneShard(), NodeID(rawValue: 2), ConnectionID(rawValue: 5))
         var sent: [SessionCommand] = []
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
@@ -153,7 +153,7 @@ import Testing
         #expect(try write(on: connection).orderedPredecessor == waiting.id)
     }
 
-    @Test func noWriteOfANewSessionPassesOneThatWaitsInTheLog() throws {
+    @Test func newSessionsWritesDoNotOvertakeADeferredWrite() throws {
         let (clock, leader, connection) = (try LoneShard(), NodeID(rawValue: 2), ConnectionID(rawValue: 5))
         var sent: [CommandID] = []
         var replies: [ServiceReply] = []
@@ -185,7 +185,7 @@ import Testing
         #expect(replies.count == 3 && sent.last?.session != waiting?.session)
     }
 
-    @Test func anyNumberOfWritesPassesOneThatWaitsAtTheLeader() throws {
+    @Test func unlimitedWritesCanOvertakeOneThatWaitsAtTheLeader() throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var sent: [SessionCommand] = []
         var sessions = Sessions()

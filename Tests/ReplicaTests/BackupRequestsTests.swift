@@ -22,7 +22,7 @@ import Testing
         return shard.server.report.logCompactedUpTo
     }
 
-    @Test func theLogBehindASnapshotStaysUntilTheBackupFallsSilent() throws {
+    @Test func logAfterASnapshotIsKeptUntilTheBackupGoesIdle() throws {
         let shard = try shardWithShortLog()
         _ = writeAndCompact(shard)
         let slot = shard.server.report.chosenUpTo
@@ -39,7 +39,7 @@ import Testing
         #expect(writeAndCompact(shard) == shard.server.report.chosenUpTo.previous)
     }
 
-    @Test func theEndComesFromALeaderAfterARead() throws {
+    @Test func findLogEndNeedsALeaderAndACompletedRead() throws {
         let shard = try shardWithShortLog()
         let end = shard.server.report.chosenUpTo
         #expect(shard.administer(.findLogEnd) == .integerResult(Int(end.rawValue)))
@@ -50,7 +50,7 @@ import Testing
         #expect(follower.administer(.findLogEnd) == .notLeader(nil))
     }
 
-    @Test func requestsThatWaitHaveABound() throws {
+    @Test func pendingBackupRequestsAreBounded() throws {
         let shard = try shardWithShortLog()
         shard.holdsReads = true
         for task in [ShardOperatorTask.findLogEnd, .readLog(from: Slot(1))] {

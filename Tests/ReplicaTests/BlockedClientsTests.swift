@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    @Test func whoHasWaitedLongestComesFirst() throws {
+    @Test func longestWaitingClientIsWokenFirst() throws {
         let clients = try Clients()
         clients.wait(300, for: "q")
         clients.wait(100, for: "other", "q")
@@ -75,7 +75,7 @@ import Testing
         #expect(clients.told == [100, 200, 300, 400])
     }
 
-    @Test func aCheckThatBeginsWhileItsReplicaClosesEndsWithIt() throws {
+    @Test func checkStartedWhileReplicaClosesLeavesNoOpenQuery() throws {
         let shard = try LoneShard()
         shard.run()
         shard.holdsReads = true
@@ -88,7 +88,7 @@ import Testing
         #expect(shard.clients.unansweredQueryCount == 0)
     }
 
-    @Test func aClientThatLeavesAtOnceIsStillNew() throws {
+    @Test func clientThatLeavesBeforeItsFirstCheckIsReportedAsNew() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
         clients.run("SADD q 1")
@@ -111,7 +111,7 @@ import Testing
         #expect(clients.told == [1_000] + Array(1...count))
     }
 
-    @Test(arguments: [false, true]) func aKeyThatStaysLockedStillShowsItsType(isStalled: Bool) throws {
+    @Test(arguments: [false, true]) func wrongTypeIsReportedWhileTheKeyStaysLocked(isStalled: Bool) throws {
         let clients = try Clients()
         clients.run("SET text a")
         let id = clients.prepare("DEL text q")
@@ -127,7 +127,7 @@ import Testing
         #expect(clients.stillNew == [2])
     }
 
-    @Test func aClientThatComesWithAnElementOvertakesNoOther() throws {
+    @Test func clientArrivingDuringAPushDoesNotOvertakeWaiters() throws {
         let clients = try Clients()
         // The first write opens a session, in a batch of its own.
         clients.run("RPUSH other 1")
@@ -142,7 +142,7 @@ import Testing
         #expect(clients.told == [1, 2])
     }
 
-    @Test func aWokenClientThatDoesNotTakeItsElementLosesIt() throws {
+    @Test func reservationExpiresIfTheWokenClientDoesNotPop() throws {
         let clients = try Clients()
         clients.wait(1, for: "z", kind: .sortedSet)
         clients.wait(2, for: "z", kind: .sortedSet)
@@ -153,7 +153,7 @@ import Testing
     }
 
     /// A client that arrives at a key of the wrong type is told immediately. Clients that are already waiting are not affected.
-    @Test func anotherKindOfValueIsNoElement() throws {
+    @Test func wrongTypeWakesNewClientsButNotExistingWaiters() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
         clients.run("HSET q field value")
@@ -167,7 +167,7 @@ import Testing
     }
 
     /// No client was blocked any more when the element was taken.
-    @Test func whatWasTakenIsNoLongerSpokenFor() throws {
+    @Test func popReleasesTheElementsReservation() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
         clients.run("RPUSH q 1")
@@ -178,7 +178,7 @@ import Testing
     }
 
     /// Many clients wait for a second at a time, and then ask again.
-    @Test func aClientThatHasLeftBlocksNoOther() throws {
+    @Test func departedClientDoesNotBlockOtherWaiters() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
         clients.wait(2, for: "q")
@@ -190,7 +190,7 @@ import Testing
         #expect(clients.told == [2, 3])
     }
 
-    @Test func elementsOfSeveralKeysGoToThoseWhoHaveWaitedLongest() throws {
+    @Test func elementsOfSeveralKeysGoToTheLongestWaitingClients() throws {
         let clients = try Clients()
         clients.wait(3, for: "low")
         clients.wait(2, for: "high")
@@ -201,7 +201,7 @@ import Testing
         #expect(clients.told.first == 1 && clients.told.count == 2)
     }
 
-    @Test func aJobCostsTheSameReadsHoweverManyWait() throws {
+    @Test func readCostOfAWakeUpIsIndependentOfWaiterCount() throws {
         let counts = try [10, 1000].map { (waiterCount: Int64) in
             let clients = try Clients()
             for arrival in 1...waiterCount { clients.wait(arrival, for: "high", "normal") }
@@ -228,7 +228,7 @@ import Testing
         #expect(clients.told == [1])
     }
 
-    @Test func whoFindsNothingKeepsItsPlace() throws {
+    @Test func wokenClientThatFindsNoElementKeepsItsQueuePosition() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
         clients.run("RPUSH q 1")

@@ -25,7 +25,7 @@ private final class ResetCounter: StandInShard, NodeDescriber {
 
 @Suite struct ClockResetRoutingTests {
     @Test(arguments: [false, true])
-    func aReceiverIsResetOnlyBeforeItsMergeBegins(hasBegun: Bool) throws {
+    func mergeTargetsClockIsResetOnlyBeforeTheMergeBegins(hasBegun: Bool) throws {
         let (source, receiver, target) = (ResetCounter(), ResetCounter(), ShardID(name: "high"))
         let shards = [
             ShardDescription(id: ShardID(name: "low"), name: "low", keys: try KeyRange(text: "..m"), preferredLeader: nil, target: target),

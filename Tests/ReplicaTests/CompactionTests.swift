@@ -6,23 +6,23 @@ import Testing
 struct CompactionTests {
     let policy = CompactionPolicy(slotsKeptForCatchUp: 100)
 
-    @Test func aTailStays() {
+    @Test func compactionKeepsATailForCatchUp() {
         #expect(policy.lastDeletableSlot(durable: Slot(5_000), chosen: Slot(5_000), needed: []) == Slot(4_900))
         #expect(policy.lastDeletableSlot(durable: Slot(50), chosen: Slot(50), needed: []) == .none)
     }
 
-    @Test func whatTheTableDoesNotHoldDurablyStays() {
+    @Test func compactionKeepsSlotsNotYetDurableInTheTable() {
         #expect(policy.lastDeletableSlot(durable: Slot(4_000), chosen: Slot(5_000), needed: []) == Slot(4_000))
     }
 
     /// Storage makes the final decision, because it knows the size of the log.
-    @Test func whatAFollowerLacksStays() {
+    @Test func compactionKeepsSlotsThatAFollowerNeeds() {
         #expect(policy.lastDeletableSlot(durable: Slot(5_000), chosen: Slot(5_000), needed: [Slot(4_990), Slot(4_500)]) == Slot(4_499))
         #expect(policy.lastDeletableSlot(durable: Slot(5_000), chosen: Slot(5_000), needed: [Slot(1)]) == .none)
         #expect(policy.lastDeletableSlot(durable: Slot(5_000), chosen: Slot(5_000), needed: [Slot(5_001)]) == Slot(4_900))
     }
 
-    @Test func withoutRoomNoTailIsKeptForUnknownPeers() {
+    @Test func fullDiskKeepsTheTailOnlyForKnownPeers() {
         #expect(policy.lastDeletableSlot(durable: Slot(4_990), chosen: Slot(5_000), needed: [], hasFreeSpace: false) == Slot(4_990))
         #expect(
             policy.lastDeletableSlot(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_950)], hasFreeSpace: false) == Slot(4_949))
@@ -35,7 +35,7 @@ struct CompactionTests {
         return SlottedEntry(slot: Slot(1), entry: Entry(ballot: .zero, stamp: .zero, content: content))
     }
 
-    @Test func aPeerIsSentWhatCostsLess() {
+    @Test func catchUpUsesTheCheaperOfLogAndSnapshot() {
         var cost = CatchUpCostModel()
         func choice(_ lacked: UInt64, from slot: UInt64 = 1) -> CatchUpCostModel.Method {
             cost.cheaperMethod(from: Slot(slot), through: Slot(slot + lacked - 1))

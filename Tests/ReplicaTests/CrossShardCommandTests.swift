@@ -48,7 +48,7 @@ import Testing
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
     }
 
-    @Test(arguments: [1_000, 4_000] as [Int64]) func aCommandThatWasQueuedForLongStillWaitsForAHandOver(milliseconds: Int64) throws {
+    @Test(arguments: [1_000, 4_000] as [Int64]) func timeInQueueDoesNotShortenTheWaitForAHandover(milliseconds: Int64) throws {
         let shards = Shards()
         shards.refusesUntil = .zero + .milliseconds(20_000 + milliseconds)
         let reply = try reply(to: Command(request: ["DEL", "a", "x"].map { Array($0.utf8) }), from: shards)
@@ -56,7 +56,7 @@ import Testing
     }
 
     /// A replica of release 0.3.0 would stop at the prepare.
-    @Test(arguments: [false, true]) func aShardBelowTheLevelOfItsPartIsAskedForRowsInstead(writes: Bool) throws {
+    @Test(arguments: [false, true]) func shardBelowTheCommandsLevelIsAskedForRowsInstead(writes: Bool) throws {
         let shards = Shards()
         shards.featureLevel = 3
         let commands = try ["a", "x"].map { key in
@@ -69,7 +69,7 @@ import Testing
     }
 
     /// A script without keys prefetches the lowest key. That key's shard does not answer, so the script begins without it.
-    @Test func theLateAnswerToAnAbandonedReadIsNotTakenForAnother() throws {
+    @Test func lateAnswerToAnAbandonedReadIsIgnored() throws {
         let shards = Shards()
         shards.heldReads = []
         let router = try makeRouter(of: shards)

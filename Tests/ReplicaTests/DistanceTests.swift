@@ -67,7 +67,7 @@ private final class Datacenters {
 
 @Suite("Writes and reads far from the leader")
 struct DistanceTests {
-    @Test(arguments: [ReadMode.lease, .quorum]) func aFollowerAnswersAWriteAfterOneRoundTripAndTheLeaderShowsIt(reads: ReadMode) {
+    @Test(arguments: [ReadMode.lease, .quorum]) func writeAtAFollowerTakesOneRoundTripAndIsVisibleAtLeader(reads: ReadMode) {
         let cluster = Datacenters(reads)
         #expect(cluster.wait(cluster.write("SET k new", at: 3)).roundTrips < 1.2)
         #expect(cluster.wait(cluster.read("GET k", at: 1)).text == "new")
@@ -82,7 +82,7 @@ struct DistanceTests {
         #expect(cluster.wait(cluster.read("GET k", at: 1)).text == "new")
     }
 
-    @Test func theLeadersOwnWritesHoldUpNoRead() {
+    @Test func leadersOwnWritesDoNotDelayReads() {
         let cluster = Datacenters(.lease)
         cluster.write("SET k new", at: 1)
         cluster.pass(10)
@@ -106,7 +106,7 @@ struct DistanceTests {
         #expect(reads[1].roundTrips - reads[0].roundTrips < 0.1)
     }
 
-    @Test func readsAndEntriesWithoutKeysConcernAll() {
+    @Test func keylessReadsAndWritesConflictWithEveryKey() {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET third 1", at: 3))
         #expect(cluster.wait(cluster.send(.query(.count), at: 1)).reply == .outcome(.integer(3)))
@@ -114,7 +114,7 @@ struct DistanceTests {
         #expect(cluster.wait(cluster.read("GET k", at: 1)).text == "nil")
     }
 
-    @Test func aScriptAtTheLeaderShowsAFollowersWrite() {
+    @Test func scriptAtTheLeaderSeesAFollowersWrite() {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET k new", at: 3))
         #expect(cluster.wait(cluster.run("get", "queue", at: 1)).roundTrips < 0.1)
@@ -122,7 +122,7 @@ struct DistanceTests {
         #expect(cluster.wait(cluster.run("get", "k", at: 1)).text == "new")
     }
 
-    @Test(arguments: UInt16(1)...3, UInt16(1)...3) func eachReplicaShowsTheWritesOfEach(writer: UInt16, reader: UInt16) {
+    @Test(arguments: UInt16(1)...3, UInt16(1)...3) func everyReplicaReadsEveryWriteLocally(writer: UInt16, reader: UInt16) {
         let cluster = Datacenters(.everywhere)
         #expect(cluster.wait(cluster.write("SET k new", at: writer)).roundTrips < (writer == 1 ? 1.2 : 1.7))
         let read = cluster.wait(cluster.read("GET k", at: reader))
@@ -152,7 +152,7 @@ struct DistanceTests {
         #expect(cluster.world.run { cluster.world[3].life?.server.report.holdsReadLease == true })
     }
 
-    @Test func aKeyThatHasJustExpiredTakesItsPipelineToTheLeader() {
+    @Test func readOfAJustExpiredKeyForwardsItsPipelineToTheLeader() {
         let cluster = Datacenters(.everywhere)
         cluster.wait(cluster.write("SET brief 1 PX 200", at: 3))
         cluster.pass(300)
@@ -181,7 +181,7 @@ struct DistanceTests {
         #expect(trips[2] < trips[0] && trips[1] < trips[0] + 0.5)
     }
 
-    @Test func noReadOfItsPipelinePassesOneThatWaitsForTheLogsTime() {
+    @Test func pipelinedReadsDoNotOvertakeAReadAwaitingExpiry() {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET brief 1 PX 200", at: 1))
         cluster.pass(300)
@@ -192,7 +192,7 @@ struct DistanceTests {
         #expect(reads[0].reply == .outcome(.values([Array("new".utf8), nil])))
     }
 
-    @Test func noReadOfItsPipelinePassesALongOneThatWaitsForTheLogsTime() {
+    @Test func pipelinedReadsDoNotOvertakeALongReadAwaitingExpiry() {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET brief 1 PX 200", at: 1))
         cluster.pass(300)
@@ -202,7 +202,7 @@ struct DistanceTests {
         #expect(reads.map { cluster.wait($0).text } == [nil, "new", "old"])
     }
 
-    @Test func aLongReadGetsTheLogsTimeThoughWritesCarryIt() {
+    @Test func longReadAwaitingExpiryFinishesUnderSteadyTTLWrites() {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET brief 1 PX 200", at: 1))
         cluster.pass(300)
@@ -215,7 +215,7 @@ struct DistanceTests {
         #expect(cluster.wait(read).roundTrips < 5)
     }
 
-    @Test func aPipelineOfLongReadsWaitsOnceForTheLogsTime() {
+    @Test func pipelineOfLongReadsWaitsForExpiryOnlyOnce() {
         let cluster = Datacenters(.lease)
         for number in 0..<10 { cluster.write("SET brief\(number) 1 PX \(200 + 250 * number)", at: 1) }
         cluster.pass(300)
@@ -232,7 +232,7 @@ struct DistanceTests {
         #expect(reads.allSatisfy { cluster.wait($0).roundTrips < 3 })
     }
 
-    @Test func aBusyConnectionsScriptsReturnToAHolderThatHasItsLeaseAgain() {
+    @Test func scriptsOfABusyConnectionRunLocallyOnceTheLeaseIsBack() {
         let cluster = Datacenters(.everywhere)
         cluster.world.isolate(NodeID(rawValue: 3))
         cluster.wait(cluster.write("SET k new", at: 1))
@@ -245,14 +245,14 @@ struct DistanceTests {
         #expect(cluster.wait(last).roundTrips < 0.1)
     }
 
-    @Test func aScriptWithoutKeysWaitsForAnOpenEntryThatConcernsAll() {
+    @Test func keylessScriptWaitsForAnOpenFlush() {
         let cluster = Datacenters(.lease)
         #expect(cluster.wait(cluster.run("constant", "k", at: 1)).roundTrips < 0.1)
         cluster.wait(cluster.write("FLUSHALL", at: 3))
         #expect(cluster.wait(cluster.run("constant", "k", at: 1)).roundTrips > 0.3)
     }
 
-    @Test func aReadAtOnceNeedsTheChosenEntriesWhileOthersAreOpen() {
+    @Test func inlineReadNeedsChosenEntriesAppliedWhileOthersAreOpen() {
         let cluster = Datacenters(.lease)
         let read = { cluster.world[1].life?.server.tableForLeaseReads()?.answer(.request("GET k")) }
         #expect(read() == .value(Array("old".utf8)))
@@ -262,7 +262,7 @@ struct DistanceTests {
         #expect(read() == nil)
     }
 
-    @Test func noReadPassesALockedOneThatHasNoFormForTheLog() {
+    @Test func pipelinedReadsDoNotOvertakeALockedSort() {
         let cluster = Datacenters(.lease)
         cluster.world[1].lockedKey = Array("hot".utf8)
         var reads = [cluster.read("SORT_RO hot BY nosort GET k*", at: 1), cluster.read("GET k", at: 1)]
@@ -273,7 +273,7 @@ struct DistanceTests {
         #expect(reads.map { cluster.wait($0).text } == [nil, "new", "new", "old"])
     }
 
-    @Test func aLockedKeyHoldsUpOnlyItsReadersConnection() {
+    @Test func lockedKeyDelaysOnlyTheConnectionThatReadsIt() {
         let cluster = Datacenters(.everywhere)
         cluster.world[3].lockedKey = Array("hot".utf8)
         var reads = [cluster.read("GET hot", at: 3), cluster.read("GET k", at: 3), cluster.read("GET k", at: 3, of: 2)]
@@ -285,7 +285,7 @@ struct DistanceTests {
         #expect(cluster.wait(watch).roundTrips < 1.2)
     }
 
-    @Test func aScriptThatMeetsAnOpenWriteStaysAtTheHolder() {
+    @Test func scriptWaitsForAnOpenWriteAtTheHolderWithoutForwarding() {
         let cluster = Datacenters(.everywhere)
         cluster.write("SET k new", at: 1)
         cluster.pass(40)
@@ -300,7 +300,7 @@ struct DistanceTests {
         #expect(pages.map { cluster.wait($0).roundTrips < 0.1 } == [false, true])
     }
 
-    @Test func aHoldersLateAnswerCountsIfItComesFirst() {
+    @Test func holdersSlowAnswerIsUsedIfItBeatsTheLeaders() {
         let cluster = Datacenters(.everywhere)
         for machine in cluster.world.machines { machine.tableDelay = 1_500_000...1_500_000 }
         #expect(cluster.wait(cluster.read("GET k", at: 3)).roundTrips < 1600 / 60)

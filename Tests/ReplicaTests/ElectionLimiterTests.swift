@@ -8,7 +8,7 @@ import Testing
 
     private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
 
-    @Test func fewStandAtOnce() {
+    @Test func concurrentCandidatesAreLimited() {
         var places: [ReplicaCounter.Registration] = []
         for _ in 0..<2 {
             #expect(limiter.mayCampaign(preferredPeer: nil, leaderlessSince: .zero, at: at(1)))
@@ -20,7 +20,7 @@ import Testing
     }
 
     /// Otherwise leadership would soon have to move to the preferred node.
-    @Test func otherNodesLeaveElectionsToTheOneThatIsPreferred() {
+    @Test func nodeDefersElectionsToThePreferredLeaderForALimitedTime() {
         limiter.recordNodeStartup(took: .milliseconds(1000), at: at(1000))
         #expect(!limiter.mayCampaign(preferredPeer: other, leaderlessSince: at(1000), at: at(1499)), "it may still be opening its files")
         #expect(limiter.mayCampaign(preferredPeer: nil, leaderlessSince: at(1000), at: at(1001)))
@@ -36,7 +36,7 @@ import Testing
     }
 
     /// These groups never become quiescent, and each has a clock of its own.
-    @Test(arguments: [false, true]) func newGroupsAreFoundedFewAtATime(firstIsRemoved: Bool) throws {
+    @Test(arguments: [false, true]) func atMost16NewGroupsStartAtATime(firstIsRemoved: Bool) throws {
         let limiter = ElectionLimiter()
         let shards = try (0..<17).map { _ in try LoneShard(elections: limiter) }
         for shard in shards { shard.run(for: .milliseconds(800)) }
@@ -46,7 +46,7 @@ import Testing
         #expect(shards[16].server.report.role == .leader)
     }
 
-    @Test func candidatesThatCannotWinLeaveRoomForANewGroup() throws {
+    @Test func stuckCandidatesDoNotBlockANewGroupsElection() throws {
         let limiter = ElectionLimiter()
         let places = (0..<31).map { _ in limiter.candidates.register() }
         defer { withExtendedLifetime(places) {} }
@@ -68,7 +68,7 @@ import Testing
     }
 
     /// A node that a CPU quota stops for 90 ms at a time is starved. One that takes a step every 10 ms is only busy.
-    @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func aLateNodeStarvesOnlyIfItDoesNotRun(gap: Int64, starvation: Int64) throws {
+    @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func lateNodeCountsAsStarvedOnlyIfItWasStalled(gap: Int64, starvation: Int64) throws {
         let clock = try LoneShard()
         let leases = SharedLeases(process: 1, backoffGroupCountThreshold: 0)
         _ = leases.registerForSharedHeartbeats(ofShard: 0)
@@ -83,19 +83,19 @@ import Testing
         #expect(leases.starvationBackoffFactor == starvation)
     }
 
-    @Test func distanceIsNoDelay() {
+    @Test func queueingDelayExcludesTheBaseRoundTrip() {
         var pacing = ProposalPacing()
         pacing.recordRoundTrip(.milliseconds(320), to: other)
         #expect(pacing.queueingDelay(inRoundTrip: .milliseconds(330), to: other) == .milliseconds(10))
     }
 
-    @Test func handoversBeginOneAfterTheOther() {
+    @Test func handoversAreAtLeastTenMillisecondsApart() {
         let limiter = ElectionLimiter()
         limiter.recordHandover(at: at(100))
         #expect(!limiter.mayHandOverLeadership(at: at(109)) && limiter.mayHandOverLeadership(at: at(110)))
     }
 
-    @Test func aStarvingNodeBeginsTheHandoversThatItHasMissed() {
+    @Test func starvedNodeCatchesUpOnMissedHandovers() {
         let limiter = ElectionLimiter()
         limiter.recordHandover(at: at(10_000), backoff: 8)
         var count = 0

@@ -38,7 +38,7 @@ import Testing
     }
 
     /// Only the command that needs the higher level is refused, and not the one after it.
-    @Test func anOlderCommandBehindARefusedOneIsCarriedOut() throws {
+    @Test func oldCommandQueuedBehindARefusedNewOneStillRuns() throws {
         let shard = try LoneShard(supportedLevel: .v1)
         var replies: [ServiceReply] = []
         shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
@@ -52,7 +52,7 @@ import Testing
     }
 
     /// After a `featureLevelNotReached` refusal, a router would split `MGET` and answer `CROSSSHARD`.
-    @Test func aNewGroupThatLosesAMemberIsNotTakenForAnOldOne() throws {
+    @Test func newGroupReachesTheNewestLevelDespiteLosingAMember() throws {
         let world = World(seed: 42, cluster: ClusterSettings(), preferredLeader: NodeID(rawValue: 1))
         for machine in world.machines {
             machine.startNumber = 7
@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    @Test func whatWaitsForTheLevelOutlivesTheReplica() throws {
+    @Test func commandWaitingForTheLevelSurvivesReplicaRemoval() throws {
         let shard = try LoneShard(nodes: 3)
         shard.holdsReads = true
         var replies: [ServiceReply] = []
@@ -85,7 +85,7 @@ import Testing
         #expect(replies == Array(repeating: .failed(.replicaRemoved), count: 2))
     }
 
-    @Test func withoutALeaderItIsRefusedInTime() throws {
+    @Test func newCommandTimesOutWithoutALeader() throws {
         let shard = try LoneShard(nodes: 3)
         shard.run()
         var replies: [ServiceReply] = []

@@ -56,7 +56,7 @@ private let day: UInt64 = 86_400_000
         #expect(clock([day + 100, nil, day], at: after(5)).unixMilliseconds(at: after(7)) == day + 2)
     }
 
-    @Test func theTimeIsUnknownBeforeAQuorumHasSaidWhatItHas() {
+    @Test func timeIsUnknownUntilAQuorumReportsItsClocks() {
         #expect(clock([day, nil, nil], at: after(5)).unixMilliseconds(at: after(7)) == nil)
     }
 
@@ -81,7 +81,7 @@ private let day: UInt64 = 86_400_000
         #expect(clock.unixMilliseconds(at: after(600)) == day + 700)
     }
 
-    @Test func theTimeIsNotBehindTheLog() {
+    @Test func timeIsNeverBehindTheLogsTimestamp() {
         var clock = clock([day, day, day], at: after(0))
         clock.advance(toAtLeast: 2 * day, at: after(1))
         #expect(clock.unixMilliseconds(at: after(2)) == 2 * day + 1)

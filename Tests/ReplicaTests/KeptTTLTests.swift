@@ -19,7 +19,7 @@ import Testing
     }
 
     @Test(arguments: ["SET key value KEEPTTL", "SET key value XX KEEPTTL", "MSETEX 1 key value KEEPTTL"])
-    func theTTLStays(request: String) throws {
+    func keepTTLPreservesTheTTLOfAReplacedCollection(request: String) throws {
         let kept = try #require(try expiry(after: .request("SADD key other"), at: .v3))
         #expect(try expiry(after: .request("SET key value"), at: .v3) != kept)
         #expect(try expiry(after: .request(request), at: .v3) == kept)
@@ -27,12 +27,12 @@ import Testing
         #expect(try expiry(after: .transaction(transaction), at: .v3) == kept)
     }
 
-    @Test func belowTheLevelItIsLostAsAtReplicasOfTheReleaseBefore() throws {
+    @Test func keepTTLDropsACollectionsTTLBelowLevelThree() throws {
         let lost = try #require(try expiry(after: .request("SET key value"), at: .v2))
         #expect(try expiry(after: .request("SET key value KEEPTTL"), at: .v2) == lost)
     }
 
-    @Test func theCorrectedWriteNeedsItsLevel() {
+    @Test func correctedKeepTTLWriteNeedsLevelThree() {
         let write = Corrections.applied(to: SetString(key: [1], timeToLive: .unchanged).erased, atLevel: 3).operation
         let bytes = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .write(write)).bytes
         #expect(SessionCommand.isReadable(bytes, atLevel: 3) && !SessionCommand.isReadable(bytes, atLevel: 2))

@@ -15,7 +15,7 @@ import Testing
         shard.heldSearches = []
     }
 
-    @Test func aLeaderThatHasForgottenTheTimeSearchesFromTheStart() throws {
+    @Test func expirySearchRestartsAfterTheLeaderLosesTheGroupTime() throws {
         try beginSearch()
         // The next heartbeat treats this as a pause of the machine. The iteration after it would restore the group's time.
         shard.wallClockLead = .milliseconds(60_000)
@@ -30,7 +30,7 @@ import Testing
         #expect(removalTimes.count == 1)
     }
 
-    @Test func keysAreRemovedAsOfTheirSearchAfterTheTimeWasSetBack() throws {
+    @Test func removalUsesTheSearchsTimeAfterTheClockIsSetBack() throws {
         // A correction is due after a second, and moves the time by up to a thousandth of the span since the last one.
         // The first one here leaves the time at a whole millisecond, and the second one in the middle of one.
         jump(by: .milliseconds(2_000))

@@ -12,7 +12,7 @@ struct KeySenderTests {
 
     /// Elements of a deleted collection stay in the table for a while, and belong to no key. If many other keys have changed too, the key
     /// is read again before all its old elements are sent.
-    @Test(arguments: [0, 2_000]) func aRecreatedKeyGetsNothingOfItsFormerElements(otherKeys: Int) throws {
+    @Test(arguments: [0, 2_000]) func recreatedKeyArrivesWithoutItsOldElements(otherKeys: Int) throws {
         let move = try Move()
         try move.source.run(.request("SADD ? ?", [Self.key], (0..<40).map { Array("old \($0)".utf8) }))
         move.sender.start()
@@ -29,7 +29,7 @@ struct KeySenderTests {
         #expect(try move.target.elements(of: Self.key) == elements)
     }
 
-    @Test(arguments: [FeatureLevel.v3, .v4]) func onlyAReceiverThatKnowsOrdersGetsThem(level: FeatureLevel) throws {
+    @Test(arguments: [FeatureLevel.v3, .v4]) func elementOrderIsSentOnlyToReceiversThatSupportIt(level: FeatureLevel) throws {
         let move = try Move()
         move.receiverLevel = level
         move.source.rules = .fourth
@@ -57,7 +57,7 @@ struct KeySenderTests {
         #expect(try move.source.table.answer(.count) == .integer(1))
     }
 
-    @Test func aSplitEndsThoughOtherKeysComeFasterThanItsPasses() throws {
+    @Test func splitFinishesWhileOtherKeysAreAddedFasterThanTheScan() throws {
         let move = try Move()
         move.sender.start()
         let isFinished = try move.run(steps: 80) {
@@ -90,7 +90,7 @@ struct KeySenderTests {
     }
 
     /// One key and one element change again before each step, until their shard refuses writes.
-    @Test func whatChangesAllTheTimeDoesNotKeepTheOthersWaiting() throws {
+    @Test func hotKeyDoesNotBlockTheCopyOfOtherKeys() throws {
         let move = try Move()
         let hot = Array("m0".utf8)
         for number in 0..<2_000 {
@@ -135,7 +135,7 @@ struct KeySenderTests {
     }
 
     /// The receiver's clock is past the expiry times that it received, and the source shard extends them before they are due there.
-    @Test func whatHasExpiredIsUpToTheFormerShard() throws {
+    @Test func onlyTheSourceShardDecidesExpiryDuringAMove() throws {
         let move = try Move()
         let fields = (0..<40).map { Array("field \($0)".utf8) }
         func expire(at time: Int64) throws {
@@ -191,7 +191,7 @@ struct KeySenderTests {
         #expect(try [Self.key, other].map(move.target.elements) == expected)
     }
 
-    @Test func theLibrariesAreThoseOfTheHandOver() throws {
+    @Test func receiverGetsTheLibrariesAsOfTheHandover() throws {
         func library(_ name: String, _ source: String) -> FunctionLibrary {
             FunctionLibrary(name: Array(name.utf8), source: Array(source.utf8), functions: [])
         }
@@ -250,7 +250,7 @@ struct KeySenderTests {
     }
 
     /// Copying the keys takes longer than writes may wait, and the writes that get through change them all again.
-    @Test func keysThatAllChangeAfterEachHoldAreHandedOverAnyway() throws {
+    @Test func handoverFinishesThoughAllKeysChangeAfterEachWriteDelay() throws {
         let move = try Move()
         // Steps do not grow on such a link.
         move.bytesPerMillisecond = 1_000
@@ -293,7 +293,7 @@ struct KeySenderTests {
 
     /// Each step would carry one of these values otherwise. Over a slow link it has to, or heartbeats would wait.
     @Test(arguments: [(100_000, 5...20), (2_000, 100...105)] as [(Int64, ClosedRange<UInt64>)])
-    func stepsGrowWhileClientsWait(bytesPerMillisecond: Int64, steps: ClosedRange<UInt64>) throws {
+    func copyBatchesGrowWhileClientsWaitUnlessTheLinkIsSlow(bytesPerMillisecond: Int64, steps: ClosedRange<UInt64>) throws {
         let move = try Move()
         move.bytesPerMillisecond = bytesPerMillisecond
         let pairs = (0..<100).map { SetStrings.Pair(key: Array("m\($0)".utf8), value: Array(repeating: 1, count: 200_000)) }
@@ -308,7 +308,7 @@ struct KeySenderTests {
 
     /// Short elements never fill a step's bytes.
     @Test(arguments: [(100_000, 30...45), (nil, 55...70), (1, 200...210)] as [(Int64?, ClosedRange<UInt64>)])
-    func stepsOfShortElementsGrowUnlessTheyAreSlow(bytesPerMillisecond: Int64?, steps: ClosedRange<UInt64>) throws {
+    func batchesOfShortElementsGrowUnlessTheLinkIsSlow(bytesPerMillisecond: Int64?, steps: ClosedRange<UInt64>) throws {
         let move = try Move()
         move.bytesPerMillisecond = bytesPerMillisecond
         try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [1], count: 2_000)))
@@ -318,7 +318,7 @@ struct KeySenderTests {
         #expect(move.target.table.rows.allElements.count == 2_000)
     }
 
-    @Test func stepsGrowAfterTheReceiversLeaderHasMovedAway() throws {
+    @Test func copyBatchesGrowAfterLatencyToTheReceiverRises() throws {
         let move = try Move()
         try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [1], count: 2_000)))
         move.sender.start()
@@ -354,7 +354,7 @@ struct KeySenderTests {
         #expect(elements.map(\.value) == Array(repeating: [last], count: 12))
     }
 
-    @Test func severalCollectionsShareAStep() throws {
+    @Test func severalCollectionsShareOneCopyBatch() throws {
         let move = try Move(elementsPerBatch: 4_096)
         let keys = (0..<64).map { Array("m\($0)".utf8) }
         for key in keys {
@@ -422,7 +422,7 @@ struct KeySenderTests {
     }
 
     /// A new long command starts whenever the leader allows it.
-    @Test func longCommandsThatFollowEachOtherDoNotKeepTheKeys() throws {
+    @Test func backToBackLongCommandsDoNotBlockHandover() throws {
         let move = try Move()
         try move.source.run(.write(SetString(key: Self.key, value: [1])))
         move.isLockedUnlessHeld = true
@@ -432,7 +432,7 @@ struct KeySenderTests {
         #expect(move.run { move.sender.replicatedStage == .finished } && !move.sender.delaysClientWrites)
     }
 
-    @Test func writesAreHeldSoonerOnceALongCommandHasEndedInVain() throws {
+    @Test func writesAreDelayedSoonerIfALongCommandEndsWithoutHandover() throws {
         let move = try Move()
         try move.source.run(.write(SetString(key: Self.key, value: [1])))
         move.isLockedUnlessHeld = true
@@ -443,7 +443,7 @@ struct KeySenderTests {
     }
 
     /// Whenever the leader takes new locks, a transaction holds some for three seconds.
-    @Test func slowTransactionsDoNotKeepTheKeys() throws {
+    @Test func slowTransactionsDoNotBlockHandover() throws {
         let move = try Move()
         move.sender.start()
         let hasFinished = move.run {
@@ -453,7 +453,7 @@ struct KeySenderTests {
         #expect(hasFinished && !move.sender.refusesLocksOnMovingKeys)
     }
 
-    @Test func transactionsGoOnWhileOnlyALongCommandIsInTheWay() throws {
+    @Test func locksAreAllowedAgainIfOnlyALongCommandBlocksHandover() throws {
         let move = try Move()
         move.isLockedUnlessHeld = true
         move.sender.start()
@@ -462,7 +462,7 @@ struct KeySenderTests {
     }
 
     /// The receiver was restored from a backup, for example.
-    @Test func aShardThatServesKeysWithoutThisOneGetsNone() throws {
+    @Test func moveIsRefusedIfTheReceiverAlreadyServesTheKeys() throws {
         let move = try Move()
         let other = KeyBounds(lower: Self.key, upper: nil)
         try move.target.run(.transfer(.prepare(attempt: 1, other)))
@@ -474,7 +474,7 @@ struct KeySenderTests {
         #expect(try move.source.table.answer(.get(key: Self.key)) == .value([1]))
     }
 
-    @Test func aListedKeyThatIsNotFoundIsCheckedBeforeTheHandOver() throws {
+    @Test func missingScannedKeyTriggersADamageCheckBeforeHandover() throws {
         let move = try Move()
         try move.source.run(.request("SET m 1"))
         let notFound = try ShardTable().table.answer(.movingRows(keys: [Self.key]))
@@ -485,7 +485,7 @@ struct KeySenderTests {
         #expect(move.sender.replicatedStage == .copying)
     }
 
-    @Test(arguments: [1, 45], [false, true]) func onlyACollectionThatLacksAnElementIsChecked(count: Int, isDamaged: Bool) throws {
+    @Test(arguments: [1, 45], [false, true]) func onlyACollectionWithMissingElementsTriggersADamageCheck(count: Int, isDamaged: Bool) throws {
         let move = try Move()
         try move.source.run(.request("RPUSH ? ?", [Self.key], (1...count).map { [UInt8($0)] }))
         move.distort = { _, outcome in
@@ -498,7 +498,7 @@ struct KeySenderTests {
         #expect(move.checked == (isDamaged ? [.collectionElements(of: Self.key)] : []))
     }
 
-    @Test func aFailedReadOfElementsIsNotAnEmptyCollection() throws {
+    @Test func failedElementReadIsNotMistakenForAnEmptyCollection() throws {
         let move = try Move()
         try move.source.run(.request("SADD m a"))
         move.distort = { if case .transaction = $0 { .transaction([.failed(.answersTooLarge)]) } else { $1 } }

@@ -4,7 +4,7 @@ import DecreeVirtualWorld
 import Testing
 
 @Suite struct KnownElementsTests {
-    @Test(arguments: 1...20 as ClosedRange<UInt64>) func whatIsKnownIsWhatTheShardWouldAnswer(seed: UInt64) {
+    @Test(arguments: 1...20 as ClosedRange<UInt64>) func elementRangeCacheMatchesTheShardsAnswers(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         let subkeys: [[UInt8]] = (1...30).flatMap { [[$0], [$0, 0], [$0, 1]] }
         let all = subkeys.filter { _ in Bool.random(using: &random) }.map { Element(subkey: $0, value: $0) }

@@ -25,7 +25,7 @@ import Testing
         #expect(reply == .outcome(.value([2])))
     }
 
-    @Test func onlyOtherConnectionsPassAReadThatTheTableOwes() {
+    @Test func onlyOtherConnectionsOvertakeAPendingTableRead() {
         var answered: [UInt64] = []
         for connection: UInt64 in [1, 1, 2] {
             shard.server.execute(.query(.get(key: [1])), isLocal: false, connection: ConnectionID(rawValue: connection)) { _ in
@@ -36,7 +36,7 @@ import Testing
         #expect(answered == [2])
     }
 
-    @Test func aTableIsReportedWhileItAnswersNothing() {
+    @Test func tableStallIsReportedUntilAReadIsAnswered() {
         shard.run(for: .milliseconds(6000))
         for _ in 0..<2 { shard.server.execute(.query(.get(key: [1])), isLocal: false) { _ in } }
         shard.run(for: .milliseconds(4000))

@@ -97,7 +97,7 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         ("DEL a1 b1;DEL c2 d2;DEL b3 c3", ["a1 b1+b3 c2+c3 d2"]),
         ("EXISTS a1 b1;EXISTS a2;EXISTS a3 b3;EXISTS c4;EXISTS a5;EXISTS a6", ["a1+a2+a3 c4", "b1+b3", "a5 a6"]),
     ])
-    func neighboursGoTogetherOrWait(pipeline: String, expected: [String]) throws {
+    func adjacentCrossShardCommandsAreBatchedInOrder(pipeline: String, expected: [String]) throws {
         #expect(try shards.run(pipeline) == expected)
         #expect(shards.succeeded.values.count { $0 } == pipeline.split(separator: ";").count)
     }
@@ -107,7 +107,7 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         #expect(asked.first == "a1+a2+a3")
     }
 
-    @Test func aRefusalStaysWithItsCommand() throws {
+    @Test func refusalFailsOnlyItsOwnCommand() throws {
         shards.refusedKey = "b2"
         _ = try shards.run("DEL a1 b1;DEL a2 b2;DEL a3 b3;DEL a4 b4")
         #expect(shards.succeeded == [0: true, 1: false, 2: true, 3: true])
@@ -119,7 +119,7 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         #expect(shards.succeeded == [0: false, 1: false, 2: true, 3: true])
     }
 
-    @Test func aLostShardCostsOneTimeoutAndLocksNothing() throws {
+    @Test func unreachableShardCostsOneTimeoutAndLocksNothing() throws {
         shards.lostShard = 3
         #expect(try shards.run("DEL a1 b1;DEL a2 d2;DEL b3 d3;DEL a4 b4") == ["a1+a4 b1+b4"])
         #expect(shards.succeeded == [0: true, 1: false, 2: false, 3: true] && shards.now == .zero + .milliseconds(5_000))

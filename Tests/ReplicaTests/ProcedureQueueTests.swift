@@ -32,7 +32,7 @@ import Testing
 
     private func value(_ text: String) -> ServiceReply { .outcome(.value([UInt8](text.utf8))) }
 
-    @Test func oneFindsWhatTheOneBeforeHasWritten() throws {
+    @Test func procedureSeesThePreviousProceduresWrite() throws {
         let client = try Client()
         for _ in 0..<3 { client.begin(procedure) }
         #expect(client.shard.running.count == 1, "one after the other")
@@ -45,7 +45,7 @@ import Testing
     }
 
     /// The client's node sends it again after a second without an answer.
-    @Test func itIsCarriedOutOnceHoweverOftenItIsSent() throws {
+    @Test func resentProcedureRunsOnce() throws {
         let client = try Client()
         client.begin(procedure)
         client.shard.run(for: .milliseconds(2_400))
@@ -56,7 +56,7 @@ import Testing
         #expect(client.shard.running.isEmpty)
     }
 
-    @Test func otherCommandsDoNotWaitForIt() throws {
+    @Test func otherCommandsDoNotWaitForAProcedure() throws {
         let client = try Client()
         client.begin(procedure)
         #expect(client.shard.ask(.write(Increment(key: [8], by: 1))) == .outcome(.integer(1)))

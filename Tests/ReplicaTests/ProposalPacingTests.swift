@@ -9,11 +9,11 @@ struct ProposalPacingTests {
     private let near = NodeID(rawValue: 2)
     private let far = NodeID(rawValue: 3)
 
-    @Test func aPeerWithoutARoundTripIsNotNear() {
+    @Test func peerWithoutAMeasuredRoundTripIsNotNearby() {
         #expect(!ProposalPacing().hasNearbyPeers([near, far], atLeast: 1))
     }
 
-    @Test func aQuorumIsNearWithTheNearestOfItsPeers() {
+    @Test func nearbyQuorumCountsOnlyPeersWithShortRoundTrips() {
         var pacing = ProposalPacing()
         pacing.recordRoundTrip(.milliseconds(1), to: near)
         pacing.recordRoundTrip(.milliseconds(60), to: far)
@@ -22,21 +22,21 @@ struct ProposalPacingTests {
         #expect(!pacing.hasNearbyPeers([far], atLeast: 1), "the near one has not answered lately")
     }
 
-    @Test func waitingIsNotDistance() {
+    @Test func temporaryQueueingDelayDoesNotMakeAPeerDistant() {
         var pacing = ProposalPacing()
         pacing.recordRoundTrip(.milliseconds(1), to: near)
         for _ in 0..<100 { pacing.recordRoundTrip(.milliseconds(20), to: near) }
         #expect(pacing.hasNearbyPeers([near], atLeast: 1))
     }
 
-    @Test func aPeerThatMovesAwayIsFoundOut() {
+    @Test func lastingHighLatencyMakesAPeerDistant() {
         var pacing = ProposalPacing()
         pacing.recordRoundTrip(.milliseconds(1), to: near)
         for _ in 0...200 { pacing.recordRoundTrip(.milliseconds(20), to: near) }
         #expect(!pacing.hasNearbyPeers([near], atLeast: 1))
     }
 
-    @Test func aBatchIsNoLongerThanOthersCanWaitFor() throws {
+    @Test func batchSizeIsCappedWithANearbyQuorum() throws {
         let shard = try LoneShard()
         #expect(shard.ask(.write(SetString(key: [1], value: [1]))) != nil)
         var answered = 0

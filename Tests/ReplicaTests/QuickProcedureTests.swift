@@ -112,7 +112,7 @@ private final class Leader {
         #expect(leader.shard.applied.count - batches <= 3)
     }
 
-    @Test(arguments: [(100, 0), (5000, 1)]) func theLeaderForecastsNoEffectsOfManyKeys(keyCount: Int, slowCount: Int) throws {
+    @Test(arguments: [(100, 0), (5000, 1)]) func scriptAfterAWriteOfManyKeysRunsOnTheScriptThread(keyCount: Int, slowCount: Int) throws {
         let leader = try Leader()
         leader.shard.heldCommits = []
         let absent = (0..<keyCount).map { ExpectedRow(key: bytes("job\($0)"), content: nil, expiresAt: nil) }
@@ -122,7 +122,7 @@ private final class Leader {
         #expect(leader.shard.running.count == slowCount)
     }
 
-    @Test func aScriptSeesWhatUnappliedCommandsMoveToItsKey() throws {
+    @Test func scriptSeesValuesThatUnappliedCommandsMoveToItsKey() throws {
         let leader = try Leader()
         let entries = leader.shard.commands.count
         leader.shard.heldCommits = []
@@ -134,7 +134,7 @@ private final class Leader {
     }
 
     /// Commands are applied while later ones are staged, for long enough that staging begins again.
-    @Test func theForecastStaysRightWhileTheTableCatchesUp() throws {
+    @Test func stagedWritesStayCorrectWhileTheTableCatchesUp() throws {
         let leader = try Leader()
         let entries = leader.shard.commands.count
         leader.shard.heldCommits = []
@@ -148,7 +148,7 @@ private final class Leader {
         #expect(leader.shard.commands.count == entries + 800 && leader.shard.running.isEmpty)
     }
 
-    @Test(arguments: [ReadMode.lease, .quorum]) func onlyAQuickScriptThatWritesNothingIsARead(reads: ReadMode) throws {
+    @Test(arguments: [ReadMode.lease, .quorum]) func onlyABudgetedScriptThatWritesNothingRunsAsARead(reads: ReadMode) throws {
         let leader = try Leader(reads: reads)
         let entries = leader.shard.commands.count
         let scripts = [script("take", "none"), script("take", "first"), script("slow", "first"), script("read", "first")]
@@ -159,14 +159,14 @@ private final class Leader {
         #expect((leader.shard.server.tableForLeaseReads() == nil) == (reads == .quorum))
     }
 
-    @Test func aScriptWithoutAnEntryShowsNoUnappliedWrite() throws {
+    @Test func scriptRunAsAReadSeesNoUnappliedWrite() throws {
         let leader = try Leader()
         leader.shard.heldCommits = []
         leader.send(set("first", "new"))
         #expect(leader.read(script("read", "first")) == "2")
     }
 
-    @Test func aScriptThatMeetsALockOrLacksItsTextNeedsAnEntry() throws {
+    @Test func scriptWithALockedKeyOrMissingSourceNeedsALogEntry() throws {
         let leader = try Leader()
         let id = TransactionID(number: 1, coordinator: 7)
         leader.hear(.twoPhase(.lock(id, ReadWriteSet([bytes("k")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
@@ -207,7 +207,7 @@ private final class Leader {
     }
 
     /// Another leader's time may be slightly behind, so the key might not have expired there.
-    @Test func aScriptThatFindsAKeyExpiredBeforeTheLogSaysSoNeedsAnEntry() throws {
+    @Test func scriptThatReadsAKeyWithUnloggedExpiryNeedsALogEntry() throws {
         let leader = try Leader()
         leader.send(.request("SET brief 1 PX 5"))
         leader.shard.now = leader.shard.now + .milliseconds(10)
@@ -226,7 +226,7 @@ private final class Leader {
         #expect(leader.outcomes(2) == [.value(bytes("2")), .value(bytes("2"))])
     }
 
-    @Test func aRetryOfAReadDoesNotSeeTheWriteBehindIt() throws {
+    @Test func retriedReadDoesNotSeeALaterWriteOfItsSession() throws {
         let leader = try Leader()
         let read = script("read", "first")
         leader.hear(.procedure(read), 2, after: 0)
@@ -236,7 +236,7 @@ private final class Leader {
         #expect(leader.outcomes(3) == [.set(isApplied: true, previous: nil)])
     }
 
-    @Test func aRetryOfAReadGoesThroughTheLog() throws {
+    @Test func retriedReadOnlyScriptGetsItsFirstOutcome() throws {
         let leader = try Leader()
         leader.hear(.procedure(script("take", "k")), 2, after: 0)
         leader.send(set("k", "1"))
@@ -244,7 +244,7 @@ private final class Leader {
         #expect(leader.outcomes(2) == [.value(bytes("-")), .value(bytes("-"))])
     }
 
-    @Test func aPipelinedReadKeepsItsOutcomeUpToASize() throws {
+    @Test func pipelinedReadsOutcomeIsKeptForRetriesUpToASizeLimit() throws {
         let leader = try Leader()
         let large = String(repeating: "x", count: 300_000)
         leader.send(set("large", large))
@@ -266,7 +266,7 @@ private final class Leader {
         #expect(leader.replies == ["2", "1", "2"])
     }
 
-    @Test func aCommandPassesTheWaitingScriptsOfOtherSessionsOnly() throws {
+    @Test func commandOvertakesOnlyOtherSessionsWaitingScripts() throws {
         var limits = ShardLimits()
         limits.procedureInstructionsMax = 2000
         let leader = try Leader(limits: limits)
@@ -281,7 +281,7 @@ private final class Leader {
     }
 
     /// The transaction already holds locks here, so its next lock overtakes the script's claim.
-    @Test func aCommandWaitsForAScriptBeforeItThatWasOvertaken() throws {
+    @Test func commandWaitsForItsEarlierScriptThatALockOvertook() throws {
         let leader = try Leader()
         let id = TransactionID(number: 1, coordinator: 7)
         leader.hear(.twoPhase(.lock(id, ReadWriteSet([bytes("x")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
@@ -295,7 +295,7 @@ private final class Leader {
         #expect(leader.replies == ["a", "1"])
     }
 
-    @Test func quickScriptsWaitForALockAndThenShareACommit() throws {
+    @Test func budgetedScriptsWaitForALockAndThenShareACommit() throws {
         let leader = try Leader()
         let (first, second) = (TransactionID(number: 1, coordinator: 7), TransactionID(number: 2, coordinator: 7))
         let keys = ReadWriteSet([bytes("k")], isExclusive: true)
@@ -309,7 +309,7 @@ private final class Leader {
     }
 
     /// The scripts need many table jobs, and the second lock could overtake those that are left after one job.
-    @Test(arguments: ["k", "alias of k"]) func noLockPassesScriptsThatHaveWaited(declared: String) throws {
+    @Test(arguments: ["k", "alias of k"]) func newLockDoesNotOvertakeWaitingScripts(declared: String) throws {
         var limits = ShardLimits()
         limits.procedureInstructionsMax = 2000
         let leader = try Leader(limits: limits)
@@ -324,7 +324,7 @@ private final class Leader {
         #expect(leader.outcomes(3) == [.done])
     }
 
-    @Test func aNodeWithoutATableMayReadMoreInTheLogThanAWriteAnswers() throws {
+    @Test func loggedReadIsNotBoundByTheRemoteWriteAnswerLimit() throws {
         var limits = ShardLimits()
         limits.remoteWriteAnswerBytesMax = 1000
         let leader = try Leader(limits: limits)
@@ -335,7 +335,7 @@ private final class Leader {
     }
 
     /// The second script waits for the lock before the first one is sent again. Then both are in one job, which leaves out the second.
-    @Test func aScriptThatHasMetALockWaitsForItsPredecessorsNextAttempt() throws {
+    @Test func scriptBlockedByALockWaitsForItsPredecessorsRetry() throws {
         let leader = try Leader()
         let id = TransactionID(number: 1, coordinator: 7)
         leader.hear(.twoPhase(.lock(id, ReadWriteSet([bytes("k")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
@@ -374,7 +374,7 @@ private final class Leader {
     }
 
     /// Without a position, as from a node that does not know the feature level.
-    @Test(arguments: [nil, Procedure.Position.amongCommands]) func aFullDiskRefusesEachScriptForCertain(position: Procedure.Position?)
+    @Test(arguments: [nil, Procedure.Position.amongCommands]) func fullDiskGivesEveryWritingScriptADefiniteError(position: Procedure.Position?)
         throws
     {
         let leader = try Leader()
@@ -384,7 +384,7 @@ private final class Leader {
         #expect(leader.replies == Array(repeating: "DISKFULL", count: 20))
     }
 
-    @Test func theScriptsBehindOneThatFindsNoRoomGoOn() throws {
+    @Test func scriptsContinueAfterOneIsRefusedForAFullDisk() throws {
         let leader = try Leader()
         leader.shard.tell(.freeSpaceChanged(hasFreeSpace: false))
         leader.receive(.procedure(script("increment", "first", nil)), 2, after: 0)

@@ -39,7 +39,7 @@ import Testing
         return (world, try #require(world.leader?.life))
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>) func aLeaseCoversAllThatAnyTableShows(seed: UInt64) throws {
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func publishedLeaseRequiresEverySlotAppliedAnywhere(seed: UInt64) throws {
         let (world, first) = try start(seed: seed)
         // The followers choose without the leader's own write.
         first.machine.ledgerDelay = 30_000...60_000
@@ -63,7 +63,7 @@ import Testing
         #expect(holders.count > 1 && world.failures.isEmpty)
     }
 
-    @Test func aLeaseEndsWhileItsLoopDoesNothing() throws {
+    @Test func publishedLeaseExpiresWhileItsEventLoopIsStalled() throws {
         let (world, leader) = try start(seed: 1)
         defer { extendLifetime(world) }
         #expect(point(of: leader, by: FixedClocks(leader, later: 50, wallLater: 50)) != nil)

@@ -53,19 +53,19 @@ import Testing
         #expect(pending(shard) == ["2 fresh", "1 idle", "2 fresh"])
     }
 
-    @Test(arguments: [FeatureLevel.v2, .v3]) func aNewConsumerIsCreated(level: FeatureLevel) throws {
+    @Test(arguments: [FeatureLevel.v2, .v3]) func pendingReadCreatesTheConsumerFromLevelThree(level: FeatureLevel) throws {
         let shard = try shard(at: level)
         _ = shard.ask(read(as: "bob"))
         #expect(rows(shard, "XINFO CONSUMERS stream group").count == (level == .v3 ? 2 : 1))
     }
 
-    @Test func belowTheLevelTheReplyIsTheSameAndNothingChanges() throws {
+    @Test func pendingReadBelowLevelThreeRepliesTheSameButChangesNothing() throws {
         let (old, new) = (try shard(at: .v2), try shard(at: .v3))
         #expect(old.ask(read()) == new.ask(read()))
         #expect(pending(old) == ["1 idle", "1 idle", "1 idle"])
     }
 
-    @Test func theNewOperationNeedsItsLevelAlsoInATransaction() throws {
+    @Test func redeliveryNeedsLevelThreeEvenInATransaction() throws {
         let write = try #require(Command.mutation(read()).operation as? any WriteOperation)
         let again = Mutation.write(Corrections.applied(to: write.erased, atLevel: 3))
         #expect(again.neededLevel == 3 && read().neededLevel == 2)

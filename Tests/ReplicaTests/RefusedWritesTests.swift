@@ -24,7 +24,7 @@ import Testing
     }
 
     /// Otherwise each refusal would make the client send everything again after 10 ms, more than a long link carries.
-    @Test func littleIsSentWhileALeaderRefuses() throws {
+    @Test func resendsAreThrottledWhileTheLeaderRefuses() throws {
         let shard = try LoneShard(nodes: 3)
         shard.run()
         var replies: [ServiceReply] = []

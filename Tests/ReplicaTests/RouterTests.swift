@@ -56,7 +56,7 @@ import Testing
         #expect(administer(.makeSnapshot(shard: "shard3")) == .refused("ERR there is no shard of that name: the shards are shard1, shard2"))
     }
 
-    @Test func whoLeadsIsNamed() {
+    @Test func operatorErrorsNameTheLeaderOrTheKnownNodes() {
         let reply = administer(.replaceMember(shard: "shard1", node: "dc9"))
         #expect(reply == .refused("ERR there is no node of that name: the nodes are dc1"))
         first.reply = .notLeader(NodeID(rawValue: 1))
@@ -85,7 +85,7 @@ import Testing
         return replies.first
     }
 
-    @Test func aCommandForOneKeyGoesToItsShardAsItIs() {
+    @Test func singleKeyCommandGoesToItsShardUnchanged() {
         let command = Command.mutation(.write(Increment(key: bytes("b1"), by: 2)))
         second.answer = { _ in .outcome(.integer(5)) }
         #expect(reply(to: .command(command)) == .outcome(.integer(5)))
@@ -93,14 +93,14 @@ import Testing
         #expect(first.asked.isEmpty)
     }
 
-    @Test func aKeyOutsideEveryRangeIsToldTheRanges() {
+    @Test func errorForAnUnownedKeyListsTheRanges() {
         let failure = ServiceReply.failed(.noShardForKey("no shard owns 'foo': shard1 a*, shard2 b*"))
         #expect(reply(to: .command(.query(.get(key: bytes("foo"))))) == failure)
         #expect(reply(to: .command(.mutation(.write(DeleteKeys(keys: [bytes("a"), bytes("foo")]))))) == failure)
         #expect(first.asked.isEmpty, "nothing happened")
     }
 
-    @Test func aPatternReachesAShardThatBeginsBehindBytes0xFF() throws {
+    @Test func sortPatternReachesAShardWhoseLowerBoundHas0xFFBytes() throws {
         let shards = try [("shard1", #"..a\xff\xffm"#), ("shard2", #"a\xff\xffm.."#)].map { name, keys in
             ShardDescription(id: ShardID(name: name), name: name, keys: try KeyRange(text: keys), preferredLeader: nil)
         }
@@ -141,7 +141,7 @@ import Testing
         #expect(reply(to: .localReplicaQuery(.read(CountExisting(keys: keys)))) == .outcome(.integer(3)))
     }
 
-    @Test func aDeleteOfWhichOnePartMayHaveHappenedIsIndefinite() {
+    @Test func partlyFailedDeleteIsIndeterminate() {
         let command = ServiceRequest.command(.mutation(.write(DeleteKeys(keys: ["a1", "b1"].map(bytes)))))
         first.answer = { _ in .outcome(.integer(1)) }
         second.answer = { _ in .failed(.unavailable("no leader")) }
@@ -151,7 +151,7 @@ import Testing
         #expect(reply(to: command) == .failed(.unavailable("no leader")))
     }
 
-    @Test func aReadOfWhichOnePartFailsFailsDefinitely() {
+    @Test func partlyFailedReadIsADefiniteFailure() {
         first.answer = { _ in .outcome(.values([[1]])) }
         second.answer = { _ in .failed(.replicaTooStale("too old")) }
         #expect(reply(to: .localReplicaQuery(.read(GetStrings(keys: ["a1", "b1"].map(bytes))))) == .failed(.replicaTooStale("too old")))
@@ -179,7 +179,7 @@ import Testing
         for command in commands { #expect(reply(to: .command(command)) == .failed(.keysSpanShards(text)), "\(command)") }
     }
 
-    @Test func aPageGoesOnInTheNextShard() {
+    @Test func scanPageContinuesInTheNextShard() {
         func page(_ count: Int) -> ServiceReply? { reply(to: .scan(cursor: 0, count: count, pattern: nil, isLocal: false)) }
         first.answer = { _ in .outcome(.page(next: 0, keys: [[1]])) }
         second.answer = { _ in .outcome(.page(next: 0, keys: [[2]])) }
@@ -192,7 +192,7 @@ import Testing
         #expect(page(10) == .failed(.unavailable("down")))
     }
 
-    @Test func aSlowPageEndsAtTheBorder() {
+    @Test func slowScanPageEndsAtTheShardBoundary() {
         first.answer = { [unowned first] _ in
             first.answeredAt = Instant.zero + .milliseconds(1000)
             return .outcome(.page(next: 0, keys: []))
@@ -222,7 +222,7 @@ import Testing
         #expect(reply(to: .scan(cursor: .max, count: 10, pattern: nil, isLocal: false)) == .outcome(.page(next: 0, keys: [])))
     }
 
-    @Test func aCursorFitsASignedNumberAndRowsAreBounded() throws {
+    @Test func cursorFitsInt64AndRejectsOversizedRowIDs() throws {
         let largest = try #require(ScanCursor(shardOrdinal: 0x7FFF, afterRowID: ScanCursor.rowIDMax))
         #expect(largest.rawValue == UInt64(Int64.max))
         #expect(ScanCursor(rawValue: largest.rawValue) == largest)
@@ -241,7 +241,7 @@ import Testing
     }
 
     /// The first release stores the shard in the bits from 48 up, and the row id below them, for every shard.
-    @Test func aCursorCrossesNodesOfTheFirstReleaseWithoutSkippingKeys() throws {
+    @Test func cursorSkipsNoKeysAcrossNodesOfTheFirstRelease() throws {
         for ordinal in [0, 1, 31, 32, 33, 511, 1023] {
             for after: UInt64 in [0, 1, 4096, 1 << 37, 1 << 42, 1 << 46] {
                 #expect(ScanCursor(rawValue: UInt64(ordinal) << 48 | after) == ScanCursor(shardOrdinal: ordinal, afterRowID: after))

@@ -48,7 +48,7 @@ struct ScenarioTests {
     }
 
     /// redis-py and go-redis send a command again after 5 s.
-    @Test(arguments: [UInt16(1), 2]) func aWriteWithoutAMajorityFailsBeforeLibrariesRepeatIt(node: UInt16) throws {
+    @Test(arguments: [UInt16(1), 2]) func writeWithoutAQuorumFailsBeforeClientLibrariesRetry(node: UInt16) throws {
         let world = try makeWorld()
         world.isolate(NodeID(rawValue: node))
         let start = world.now
@@ -84,7 +84,7 @@ struct ScenarioTests {
         finish(world)
     }
 
-    @Test func anAnswerThatNoMessageCouldCarryIsRefused() throws {
+    @Test func forwardedReadWithAnOversizedAnswerIsRefused() throws {
         var limits = ShardLimits()
         limits.remoteReadAnswerBytesMax = 100
         let world = try makeWorld(limits: limits)
@@ -117,7 +117,7 @@ struct ScenarioTests {
     }
 
     /// The leader refuses the commands of one batch one by one. At the first refusal the client has already switched to the new leader.
-    @Test func clientsOfANodeThatIsNoMemberDoNotFloodTheLog() throws {
+    @Test func clientsOfANonMemberDoNotFloodTheLog() throws {
         let world = try makeWorld()
         world[3].wipe()
         world[3].start()
@@ -137,7 +137,7 @@ struct ScenarioTests {
     }
 
     /// No command waits when the client notices that its session is gone, and none comes for a long time after that.
-    @Test func anIdleClientWhoseSessionIsGoneServesTheNextCommand() throws {
+    @Test func idleNodeServesTheNextCommandAfterItsSessionExpired() throws {
         var limits = ShardLimits()
         limits.sessionTimeToLive = .milliseconds(3000)
         let world = try makeWorld(limits: limits)
@@ -153,7 +153,7 @@ struct ScenarioTests {
         #expect(world.failures.isEmpty, "\(world.report)")
     }
 
-    @Test func aNodeThatIsNoMemberServesItsClientsThroughOthers() throws {
+    @Test func nonMemberForwardsItsClientsCommands() throws {
         let world = try makeWorld()
         world[3].wipe()
         world[3].start()
@@ -166,7 +166,7 @@ struct ScenarioTests {
         #expect(world.failures.isEmpty, "\(world.report)")
     }
 
-    @Test func aCommandOverTheLimitIsRefusedDefinitely() throws {
+    @Test func commandsBeyondTheBacklogLimitGetADefiniteBusyError() throws {
         let world = try makeWorld()
         world[1].life?.pause()
         for _ in 0..<8_100 { world[2].ask(.increment(by: 1), key: "c") }
@@ -183,7 +183,7 @@ struct ScenarioTests {
         #expect(world.failures.isEmpty, "\(world.report)")
     }
 
-    @Test func anExpiredSessionIsReplacedBehindTheClientsBack() throws {
+    @Test func expiredSessionIsReplacedTransparently() throws {
         let world = try makeWorld()
         for machine in world.machines { machine.stampSkew += 700_000 }
         let numbers = (0..<5).compactMap { world[2].ask(.set("v\($0)"), key: "k") }
@@ -193,7 +193,7 @@ struct ScenarioTests {
         finish(world)
     }
 
-    @Test func whatMayHaveHappenedBeforeASessionExpiredIsIndeterminate() throws {
+    @Test func unansweredWriteIsIndeterminateAfterItsSessionExpires() throws {
         let world = try makeWorld()
         world.isLost = { message, _, _ in if case .outcome = message { true } else { false } }
         world[2].tableDelay = 3_000_000...3_000_000
@@ -208,7 +208,7 @@ struct ScenarioTests {
         finish(world)
     }
 
-    @Test func whatWasHandedOverBeforeTheCommandThatFindsItsSessionLostIsIndeterminate() throws {
+    @Test func sessionLossMakesOnlyEarlierWritesIndeterminate() throws {
         let world = try makeWorld()
         world.isLost = { message, _, _ in if case .outcome = message { true } else { false } }
         world[2].tableDelay = 3_000_000...3_000_000
@@ -224,7 +224,7 @@ struct ScenarioTests {
         finish(world)
     }
 
-    @Test func whatWasHandedOverAndNeverAnsweredIsIndeterminate() throws {
+    @Test func proposedWriteThatTimesOutIsIndeterminate() throws {
         let world = try makeWorld()
         world.isolate(NodeID(rawValue: 1))
         let number = try #require(world[1].ask(.increment(by: 1), key: "c"))
@@ -252,7 +252,7 @@ struct ScenarioTests {
         finish(world)
     }
 
-    @Test func anAnswerToAnEarlierLifeIsNotTakenForANewOne() throws {
+    @Test func answerToAnEarlierProcessIsIgnoredAfterRestart() throws {
         let world = try makeWorld(reads: .quorum)
         #expect(world[1].answer(.set("wrong"), key: "other") == .outcome(.set(isApplied: true, previous: nil)))
         world[1].tableDelay = 300_000...300_000

@@ -137,7 +137,7 @@ private final class Leader: ProcedurePort {
 
     private func row(_ text: String) -> FoundRow { FoundRow(content: .string(bytes(text)), expiresAt: nil) }
 
-    @Test(arguments: [FeatureLevel.v2, .v3, .v4]) func writesOfAScriptsKeysWaitForIt(level: FeatureLevel) throws {
+    @Test(arguments: [FeatureLevel.v2, .v3, .v4]) func writesToARunningScriptsKeysWaitForIt(level: FeatureLevel) throws {
         let leader = try Leader(supportedLevel: level)
         leader.send("first", set("k", "1"))
         leader.sendScript("script", key: "k")
@@ -152,7 +152,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("23")))
     }
 
-    @Test func onlyItsOwnConnectionWaitsForAScriptAmongCommands() throws {
+    @Test func pipelinedScriptDelaysOnlyItsOwnConnection() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k", at: .amongCommands, connection: 1)
         leader.send("behind", set("a", "1"), connection: 1)
@@ -165,7 +165,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["neighbour", "later", "script", "behind"])
     }
 
-    @Test func aScriptThatWritesNothingIsAnsweredFromItsViewAndHoldsUpNoWriter() throws {
+    @Test func readOnlyScriptUsesItsViewAndBlocksNoWriterOfOtherKeys() throws {
         let leader = try Leader()
         leader.send("first", set("other", "1"))
         leader.sendScript("script", key: "k")
@@ -188,7 +188,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered.isEmpty)
     }
 
-    @Test func aScriptThatFindsAKeyExpiredBeforeTheLogDoesKeepsItsConditions() throws {
+    @Test func scriptThatReadsAKeyWithUnloggedExpiryKeepsItsConditions() throws {
         let leader = try Leader()
         leader.send("set", .request("SET other 1 PX 100"))
         leader.shard.heldSearches = []
@@ -200,7 +200,7 @@ private final class Leader: ProcedurePort {
         #expect(!leader.answered.contains("script"))
     }
 
-    @Test func aViewShowsNoLockedKey() throws {
+    @Test func scriptViewRefusesToReadALockedKey() throws {
         let leader = try Leader()
         leader.lock("other", number: 1)
         leader.sendScript("script", key: "k")
@@ -220,7 +220,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.error(of: "script")?.hasPrefix("BUSY") == true)
     }
 
-    @Test func aViewThatMayStopTheTableIsGivenUp() throws {
+    @Test func scriptViewIsClosedWhenItBlocksTableWrites() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         leader.shard.server.handleStorageEvent(.tableWriteBlockedByReader)
@@ -242,7 +242,7 @@ private final class Leader: ProcedurePort {
     }
 
     /// The last script has a session of its own, in which nothing is answered meanwhile.
-    @Test(arguments: [nil, UInt64(1)]) func aBacklogOfScriptsFailsNone(connection: UInt64?) throws {
+    @Test(arguments: [nil, UInt64(1)]) func noScriptInALongBacklogFails(connection: UInt64?) throws {
         let leader = try Leader()
         for number in 0..<15 { leader.sendScript("\(number)", key: "k\(number)", at: .amongCommands, connection: connection) }
         leader.sendScript("last", key: "k", at: .amongProcedures)
@@ -279,7 +279,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.outcomes["script"] == .value([1]) && leader.outcomes["next"] == .value([1]))
     }
 
-    @Test func aScriptGetsItsTurnBehindOneThatHasUsedUpItsOvertime() throws {
+    @Test func nextScriptRunsAfterOneExhaustsItsExtraTime() throws {
         let leader = try leaderWithLongScript(count: 8000)
         leader.sendScript("next", key: "list")
         leader.shard.run(for: .milliseconds(4700))
@@ -287,7 +287,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.current?.name == "next")
     }
 
-    @Test func aRunThatWasAnsweredOrHasTooManyKeysLosesItsOvertime() throws {
+    @Test func scriptLosesExtraTimeOnceAnsweredOrOverTheKeyLimit() throws {
         let answered = try leaderWithLongScript(count: 400)
         answered.shard.run(for: .milliseconds(3300))
         #expect(answered.current?.view.timeLimit.current == .milliseconds(2500))
@@ -299,7 +299,7 @@ private final class Leader: ProcedurePort {
         #expect(view.timeLimit.current == .milliseconds(2500))
     }
 
-    @Test func aShortRequestTimeoutAllowsFewerKeysInOvertime() throws {
+    @Test func shortRequestTimeoutLowersTheKeyLimitForExtraTime() throws {
         let limit = ScriptTimeLimit(initial: .milliseconds(100), growthMax: .milliseconds(700))
         let row = FoundRow(content: .string([1]), expiresAt: nil)
         for _ in 0..<10_000 { limit.recordKeyRead(row) }
@@ -309,13 +309,13 @@ private final class Leader: ProcedurePort {
     }
 
     @Test(arguments: [(100, false, 3200), (4000, true, 3200), (4000, false, 4200)])
-    func onlyStoredDataEarnsOvertime(count: Int, listsKeys: Bool, milliseconds: Int64) throws {
+    func onlyReadingStoredDataEarnsAScriptExtraTime(count: Int, listsKeys: Bool, milliseconds: Int64) throws {
         let leader = try leaderWithLongScript(count: count, listsKeys: listsKeys)
         leader.shard.run(for: .milliseconds(milliseconds))
         #expect(leader.error(of: "script")?.hasPrefix("ERR the script has run for") == true)
     }
 
-    @Test func endlessScriptsDoNotAllGetTheirTurns() throws {
+    @Test func queuedScriptsAreAnsweredAfterTwoEndlessOnesAreStopped() throws {
         let leader = try Leader()
         for number in 0..<12 { leader.sendScript("\(number)", key: "k\(number)") }
         for _ in 0..<2 {
@@ -325,7 +325,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered.count == 12)
     }
 
-    @Test func aScriptsSecondRunClaimsTheKeysThatItHasMetAndNoOthers() throws {
+    @Test func scriptsSecondRunClaimsOnlyTheKeysItUsedBefore() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         for attempt in 1...2 {
@@ -337,7 +337,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["push 1", "other 1", "other 2", "script", "push 2"])
     }
 
-    @Test func aScriptThatMeetsOtherKeysInEachRunEndsWithItsFourth() throws {
+    @Test func scriptWithNewKeysInEachRunSucceedsOnItsFourthRun() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         for attempt in 1...4 {
@@ -348,7 +348,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["push 1", "push 2", "push 3", "script", "push 4"])
     }
 
-    @Test func aTTLBeginsWhenItsWriteHasWaited() throws {
+    @Test func ttlOfADelayedWriteStartsAfterTheDelay() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         leader.send("write", .request("SET k 1 PX 1000"))
@@ -358,7 +358,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("1")))
     }
 
-    @Test func theLogsTimeStandsStillForAScriptUnderWhichAKeyHasExpired() throws {
+    @Test func logTimeIsFrozenForAScriptWhoseKeyExpiredInItsLastRun() throws {
         let leader = try Leader()
         for attempt in 1...2 {
             leader.send("renewal", .request("SET k 1 PX 300"))
@@ -413,7 +413,7 @@ private final class Leader: ProcedurePort {
 
     /// Each write with a TTL makes the leader log its time, and that entry waits too. The leader's record of sessions fills up several
     /// times meanwhile.
-    @Test func timedWritesOfManySessionsWaitForAScriptThatRunsAlone() throws {
+    @Test func ttlWritesOfManySessionsWaitForAnExclusiveScript() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         leader.current?.expected = [ExpectedRow(key: bytes("k"), content: .string([9]), expiresAt: nil)]
@@ -456,7 +456,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["one", "write"])
     }
 
-    @Test func aScriptListsKeysOnlyWhileNoOtherCommandMakesOne() throws {
+    @Test func scriptThatCountsKeysRerunsWhileOtherWritesWait() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         for attempt: Int64 in 1...2 {
@@ -467,7 +467,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["key 1", "script", "key 2"])
     }
 
-    @Test(arguments: [nil, Procedure.Position.amongCommands]) func laterLocksWaitForAScriptThatHasMetOne(at: Procedure.Position?) throws {
+    @Test(arguments: [nil, Procedure.Position.amongCommands]) func laterLocksWaitForAScriptThatALockBlocked(at: Procedure.Position?) throws {
         let leader = try Leader()
         leader.lock("k", number: 1)
         leader.sendScript("script", key: "k", at: at, connection: 1)
@@ -636,7 +636,7 @@ private final class Leader: ProcedurePort {
         return leader
     }
 
-    @Test func aLongTransactionThatUsesAWholeDatabaseIsTimedBesideTheLog() throws {
+    @Test func longWholeDatabaseTransactionRunsOutsideTheLogFirst() throws {
         let leader = try leaderWithLongList()
         let scan: Command = .query(.scan(after: 0, count: 10, pattern: bytes("weight*"), kind: nil, in: .first))
         let parts: [Command] = [
@@ -656,7 +656,7 @@ private final class Leader: ProcedurePort {
         #expect(try SessionCommand(bytes: #require(leader.shard.commands.last)).rules == .unrefusable)
     }
 
-    @Test func theKeysThatAPatternFindsStayOutOfTheLog() throws {
+    @Test func keysThatASortPatternReadsStayOutOfTheLog() throws {
         let leader = try leaderWithLongList()
         let parts: [Command] = [.mutation(push("list")), .query(.request("LPOS list none")), .query(.request("SORT_RO ids BY weight*"))]
         leader.send("long", .transaction(Transaction(conditions: [], commands: parts)))
@@ -678,7 +678,7 @@ private final class Leader: ProcedurePort {
     }
 
     /// Without the correction that the leader adds to `KEEPTTL`, only a string would keep its TTL.
-    @Test func aLongTransactionGetsTheCorrectionsOfAnyOtherEntry() throws {
+    @Test func longTransactionGetsTheSameCorrectionsAsOtherEntries() throws {
         var limits = ShardLimits()
         limits.longCommandStepWorkUnitsMax = 50
         let shard = try LoneShard(limits: limits)
@@ -713,7 +713,7 @@ private final class Leader: ProcedurePort {
     }
 
     /// A node of release 0.2.0 sends the reads behind a `WATCH` along with it.
-    @Test func watchReadsBeforeWhatComesBehindIt() throws {
+    @Test func watchIsQueuedAtTheReplicaAheadOfLaterReads() throws {
         let leader = try Leader()
         leader.send("set", set("k", "1"))
         let before = leader.shard.server.queueLengths.readsWaitingAtReplica

@@ -4,12 +4,12 @@ import Testing
 @Suite("Whole shards from one seed")
 struct SeedTests {
     @Test(arguments: Soak.sample(1...60, oneIn: 3))
-    func everyPromiseToClientsIsKept(seed: UInt64) {
+    func fixedSeedsKeepAllClientGuarantees(seed: UInt64) {
         let world = RandomRun(seed: seed).run()
         #expect(world.failures.isEmpty, "\(world.report)")
     }
 
-    @Test func furtherSeedsKeepEveryPromise() {
+    @Test func randomSeedsKeepAllClientGuarantees() {
         for seed in TestSeeds.some(10) {
             let world = RandomRun(seed: seed).run()
             #expect(world.failures.isEmpty, "\(world.report)")
@@ -17,7 +17,7 @@ struct SeedTests {
     }
 
     @Test(arguments: [3, 17])
-    func oneSeedIsOneRun(seed: UInt64) {
+    func sameSeedGivesTheSameRun(seed: UInt64) {
         let first = RandomRun(seed: seed).run()
         let second = RandomRun(seed: seed).run()
         #expect(first.digest == second.digest)

@@ -20,7 +20,7 @@ struct SessionOrderTests {
         #expect(knowsBusySession)
     }
 
-    @Test func theRetryOfALongTransactionBringsNoCopiesOfLaterCommands() {
+    @Test func retryOfALongTransactionKeepsLaterCommandsInFlight() {
         var order = SessionOrder(ballot: .zero)
         let session = SessionID(node: 1, random: 1)
         func inFlight() -> [UInt64] { (1...4).filter { order.isInFlight($0, of: session) } }

@@ -115,7 +115,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(replies == (isNew ? [] : [.failed(.featureLevelNotReached(.v4))]))
     }
 
-    @Test func aLeaderSaysItsLevel() throws {
+    @Test func leaderReportsItsFeatureLevel() throws {
         let shard = try LoneShard()
         #expect(shard.ask(.write(SetString(key: [1], value: [1]))) != nil)
         shard.hear(.query(token: 3, .featureLevel), from: 9)
@@ -154,7 +154,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(replies == [.outcome(.value([2]))])
     }
 
-    @Test func aCommandFindsTheLeader() throws {
+    @Test func commandFollowsARedirectToTheLeader() throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []
         node.shard.execute(.query(.get(key: [1])), isLocal: false) { replies.append($0) }
@@ -167,7 +167,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(replies == [.outcome(.value([7]))] && node.shard.leader == n3)
     }
 
-    @Test(arguments: [true, false]) func aReadThatHasPassedAnEarlierOneOfItsConnectionIsAskedAgain(isRefused: Bool) throws {
+    @Test(arguments: [true, false]) func readAnsweredOutOfOrderIsResent(isRefused: Bool) throws {
         let node = try RemoteNode()
         let first = node.read(count: 2)
         if isRefused { node.shard.received(.queryRefused(token: first[0], .notLeader(nil)), from: n2) }
@@ -177,7 +177,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.numbers == [2, 2])
     }
 
-    @Test func readsThatHavePassedASlowOneAreAskedAgainOnce() throws {
+    @Test func readsThatOvertookASlowOneAreResentOnce() throws {
         let node = try RemoteNode()
         let first = node.read(count: 4)
         for (index, number) in [(1, 1), (2, 1), (0, 2), (3, 2)] { node.answer(first[index], number, from: n2) }
@@ -185,13 +185,13 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.numbers == [2, 3, 3, 3] && node.sent.isEmpty)
     }
 
-    @Test func aLeaderThatNamesNoLevelMayAnswerInAnyOrder() throws {
+    @Test func leaderAtLevelOneMayAnswerReadsInAnyOrder() throws {
         let node = try RemoteNode()
         for token in node.read(count: 2, at: .v1).reversed() { node.answer(token, 1, from: n2) }
         #expect(node.numbers == [1, 1])
     }
 
-    @Test func aFormerLeadersLateAnswerOutdatesThoseOfTheNext() throws {
+    @Test func formerLeadersLateAnswerInvalidatesLaterReadsInFlight() throws {
         let node = try RemoteNode()
         let first = node.read(count: 2)
         node.shard.received(.queryRefused(token: first[1], .notLeader(n3.rawValue)), from: n2)
@@ -202,7 +202,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.numbers == [2, 3])
     }
 
-    @Test func aBusyLeaderIsAskedAgainUntilItOnlyRefuses() throws {
+    @Test func clientRetriesABusyLeaderUntilItKeepsSayingNotLeader() throws {
         let node = try RemoteNode()
         node.shard.execute(.mutation(.write(DeleteKeys(keys: [[1]]))), isLocal: false) { _ in }
         guard case .propose(let session, let sequence, _, _) = node.takeSent().first?.message else { throw Unexpected() }
@@ -240,7 +240,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
     }
 
     /// With a second attempt, nobody could tell whether the write had happened before the session expired.
-    @Test func whatABusyLeaderHasTakenIsNotSentAgain() throws {
+    @Test func writesThatABusyLeaderAcceptedAreNotResent() throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []
         for key in UInt8(2)...9 { node.shard.execute(.mutation(.write(DeleteKeys(keys: [[key]]))), isLocal: false) { replies.append($0) } }
@@ -259,7 +259,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(replies.count == 1, "only the refused write has failed")
     }
 
-    @Test func aLateRefusalDoesNotSendTheClientPastTheNextNode() throws {
+    @Test func lateRefusalDoesNotMakeTheClientSkipTheNextNode() throws {
         let node = try RemoteNode()
         node.shard.execute(.query(.get(key: [1])), isLocal: false) { _ in }
         guard case .query(let token, _, _) = node.takeSent().first?.message else { throw Unexpected() }
@@ -272,7 +272,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.takeSent().map(\.to) == [n3, n3])
     }
 
-    @Test func aNewLeaderGetsWhatTheOldOneHasNotAnswered() throws {
+    @Test func unansweredReadIsResentToTheNewLeader() throws {
         let node = try RemoteNode()
         node.shard.received(.leads, from: n2)
         node.shard.execute(.query(.get(key: [1])), isLocal: false) { _ in }
@@ -281,7 +281,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.takeSent().map(\.to) == [n3])
     }
 
-    @Test func othersHearThatThereIsNothingHere() throws {
+    @Test func nodeWithoutAReplicaSaysSoAndRefusesQueries() throws {
         let node = try RemoteNode()
         let identity = ReplicaIdentity(node: n2, incarnation: Incarnation(rawValue: 7), boot: Boot(rawValue: 1))
         let own = ReplicaIdentity(node: NodeID(rawValue: 1), incarnation: .unknown, boot: .unknown)
@@ -291,7 +291,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.takeSent().map(\.message) == [.noReplica, .queryRefused(token: 3, .notLeader(nil))])
     }
 
-    @Test func changesComeFromANodeThatHasThem() throws {
+    @Test func keyChangesAreFetchedRemotelyAndGapsAreReported() throws {
         let node = try RemoteNode()
         let change = KeyChanges([KeyChange(key: [1], events: [.string("set")])])
         node.shard.setKeyChangeReporting(true)
@@ -309,7 +309,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.changes.count == 3)
     }
 
-    @Test func aSilentNodeIsReplacedByAnother() throws {
+    @Test func changeSubscriptionMovesAwayFromASilentNode() throws {
         let node = try RemoteNode()
         node.shard.setKeyChangeReporting(true)
         node.run(for: .milliseconds(10))
@@ -322,14 +322,14 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.takeSent().isEmpty)
     }
 
-    @Test func withoutAnyReportTheCachesAreEmptiedAgainAndAgain() throws {
+    @Test func cachesAreInvalidatedRepeatedlyWithoutChangeReports() throws {
         let node = try RemoteNode()
         node.shard.setKeyChangeReporting(true)
         node.run(for: ClusterSettings().stalenessMax * 2)
         #expect(node.changes == [nil, nil])
     }
 
-    @Test func aStaleNodeIsReplacedByAnother() throws {
+    @Test func changeSubscriptionMovesAwayFromAStaleNode() throws {
         let node = try RemoteNode()
         node.shard.setKeyChangeReporting(true)
         for number in UInt64(70)..<75 {
@@ -343,7 +343,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
 }
 
 @Suite struct ChangeWatcherTests {
-    @Test func aMemberTellsOtherNodesWhatHasChanged() throws {
+    @Test func memberSendsKeyChangesUntilTheSubscriptionExpires() throws {
         let shard = try LoneShard()
         #expect(shard.ask(.write(SetString(key: [1], value: [1]))) != nil)
         shard.hear(.changesWanted, from: 9)

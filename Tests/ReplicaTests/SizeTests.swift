@@ -41,7 +41,7 @@ import Testing
         return shard.sent.last?.message
     }
 
-    @Test func aWriteThatNoMessageCouldCarryIsRefusedAndTheShardGoesOn() throws {
+    @Test func oversizedWriteIsRefusedAndTheShardKeepsServing() throws {
         let shard = try makeShard()
         let entry = Mutation.request("XADD ? * a b", [key])
         let library = FunctionLibrary(name: key, source: bytes(1000), functions: [])
@@ -59,7 +59,7 @@ import Testing
         #expect(shard.ask(.write(Increment(key: key, by: 1))) == .outcome(.integer(1)))
     }
 
-    @Test func theLimitIsOnTheEncodedBytes() throws {
+    @Test func sizeLimitAppliesToTheEncodedCommand() throws {
         let shard = try makeShard()
         // The header has 36 bytes, the flags 1, and the value's length 2.
         let fitting = 1000 - 39 - key.count
@@ -77,7 +77,7 @@ import Testing
         #expect(shard.ask(.transfer(.libraries(attempt: 1, largest))) == .outcome(.failed(.transferOutdated)))
     }
 
-    @Test func theLeaderRefusesWhatAnotherNodeDidNotCheck() throws {
+    @Test func leaderRefusesAnOversizedForwardedWrite() throws {
         let shard = try makeShard()
         _ = propose(.openSession(timeToLive: .max), sequence: 1, to: shard)
         #expect(propose(set(key, bytes(1000)), sequence: 2, to: shard) == .refused(session: remoteSession, sequence: 2, .busy))
@@ -85,7 +85,7 @@ import Testing
     }
 
     @Test(arguments: [Collection.Kind.list, .set, .sortedSet, .hash])
-    func aPopWhoseAnswerCannotComeBackTakesNothing(kind: Collection.Kind) throws {
+    func popWithAnOversizedAnswerRemovesNothing(kind: Collection.Kind) throws {
         let shard = try makeShard()
         let members = (1...3).map { bytes(200, $0) }
         let names: [[UInt8]] = [[1], [2], [3]]
@@ -125,14 +125,14 @@ import Testing
         #expect(shard.ask(.write(GetAndDelete(key: long))) == .outcome(.value([1])))
     }
 
-    @Test func besideAnOlderReplicaSuchAKeyIsRefused() throws {
+    @Test func longestKeyInAnotherDatabaseIsRefusedBelowLevelThree() throws {
         let long = try #require(Database(15)).stored(bytes(SessionCommand.keyBytesMax))
         let shard = try LoneShard(supportedLevel: .v2)
         let text = "this command can be used once every node runs decree 0.3.0 or newer: decree status says which do not"
         #expect(shard.ask(set(long, [1])) == .failed(.unavailable(text)))
     }
 
-    @Test func expiredKeysAreRemovedInEntriesThatAnOlderReplicaTakes() throws {
+    @Test func expiryEntriesStayReadableByOlderReplicas() throws {
         var limits = ShardLimits()
         limits.encodedCommandBytesMax = 100_000
         let shard = try LoneShard(limits: limits, supportedLevel: .v2)

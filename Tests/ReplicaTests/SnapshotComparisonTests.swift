@@ -18,7 +18,7 @@ struct SnapshotComparisonTests {
         comparison.add(TableHash(slot: Slot(9), value: hash, isFromUnverifiedSnapshot: isCopy), from: NodeID(rawValue: node))
     }
 
-    @Test mutating func othersAreAskedUntilAQuorumHasTheSame() {
+    @Test mutating func hashesAreRequestedUntilAQuorumMatches() {
         #expect(step() == .requestHashes([nodes[1], nodes[2]]))
         #expect(step(at: 100) == nil)
         #expect(step(at: 200) == .requestHashes([nodes[1], nodes[2]]))
@@ -28,7 +28,7 @@ struct SnapshotComparisonTests {
         #expect(step(at: 210) == .decided(.confirmedByQuorum))
     }
 
-    @Test mutating func aQuorumThatHasSomethingElseIsRight() {
+    @Test mutating func quorumWithAnotherHashContradictsTheSnapshot() {
         hear(6, from: 2)
         hear(6, from: 3)
         #expect(step() == .decided(.contradictedByQuorum))

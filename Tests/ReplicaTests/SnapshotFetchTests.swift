@@ -36,7 +36,7 @@ struct SnapshotFetchTests {
         fetch.chunksStored(slot: slot, upTo: min(count * Self.size, Self.byteCount), at: now)
     }
 
-    @Test mutating func theDiskSetsThePace() {
+    @Test mutating func chunksAreRequestedOnlyAsEarlierOnesAreStored() {
         begin()
         #expect(fetch.received(chunk(0), from: follower, at: now) == [.store(chunk(0))])
         #expect(stored(1) == (1...4).map { .sendRequest(follower, request($0)) })
@@ -56,7 +56,7 @@ struct SnapshotFetchTests {
         #expect(fetch.requiredSnapshot == nil && fetch.progress == nil)
     }
 
-    @Test mutating func onlyProgressOfTheAskedPeerKeepsTheLeaderFromBeingAsked() {
+    @Test mutating func onlyTheAskedPeersProgressExtendsTheFirstChunkTimeout() {
         begin()
         for _ in 1...10 {
             now = now + .milliseconds(1500)
@@ -68,14 +68,14 @@ struct SnapshotFetchTests {
         #expect(fetch.tick(at: now) == [.sendRequest(leader, request(0, of: 0))])
     }
 
-    @Test mutating func aTransferGoesOnWhereTheDiskStands() {
+    @Test mutating func transferResumesAfterTheBytesAlreadyStored() {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         #expect(stored(7) == (7...10).map { .sendRequest(follower, request($0)) }, "an earlier life has stored seven")
         #expect(fetch.progress?.storedBytes == 7 * Self.size)
     }
 
-    @Test mutating func aSilentPeerIsLeftForTheNextWithTheSameFile() {
+    @Test mutating func transferContinuesFromTheNextPeerAfterATimeout() {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         _ = stored(1)
@@ -115,7 +115,7 @@ struct SnapshotFetchTests {
         #expect(fetch.deadline <= now + SnapshotFetch.backoffMax + SnapshotFetch.firstChunkTimeout)
     }
 
-    @Test mutating func aPeerThatHadToMakeItFirstIsHeardLate() {
+    @Test mutating func lateFirstChunkFromAnEarlierPeerIsAccepted() {
         begin()
         now = fetch.deadline
         #expect(fetch.tick(at: now) == [.sendRequest(leader, request(0, of: 0))])
@@ -123,7 +123,7 @@ struct SnapshotFetchTests {
         #expect(stored(1).first == .sendRequest(follower, request(1)))
     }
 
-    @Test mutating func aLostPieceIsAskedForAgainOnce() {
+    @Test mutating func lostChunkIsRequestedAgainOnce() {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         _ = stored(1)
@@ -133,7 +133,7 @@ struct SnapshotFetchTests {
         #expect(fetch.received(chunk(1), from: follower, at: now) == [], "twice")
     }
 
-    @Test mutating func anotherFileIsNotMixedIn() {
+    @Test mutating func chunkOfAnotherFileRestartsTheTransfer() {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         _ = stored(1)
@@ -141,7 +141,7 @@ struct SnapshotFetchTests {
         #expect(fetch.received(chunk(0, hash: 78), from: follower, at: now) == [.store(chunk(0, hash: 78))])
     }
 
-    @Test mutating func aRefusedFileIsFetchedFromAnother() {
+    @Test mutating func rejectedFileIsFetchedFromAnotherPeer() {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         #expect(stored(11) == [.install(slot, replayThrough: Slot(450))])

@@ -21,7 +21,7 @@ struct SnapshotServingTests {
         SnapshotChunk(slot: 500, byteCount: 1_000, hash: 7, offset: offset, bytes: [1])
     }
 
-    @Test mutating func theFirstRequestFindsASnapshot() {
+    @Test mutating func concurrentFirstRequestsShareOneSnapshot() {
         #expect(ask(0, request(0, of: 0)) == [.prepareSnapshot(atLeast: Slot(400))])
         #expect(ask(1, request(0, of: 0)) == [], "one is on its way")
         let actions = serving.snapshotBecameReady(SnapshotOffer(slot: Slot(500), byteCount: 1_000, fileHash: 7), isLeader: false)
@@ -33,7 +33,7 @@ struct SnapshotServingTests {
     }
 
     /// A slow disk then reports too rarely to keep the peer from asking another replica.
-    @Test mutating func aWaitingPeerHearsOfEach64Steps() {
+    @Test mutating func waitingPeerGetsAProgressReportEvery64Steps() {
         _ = ask(0, request(0, of: 0))
         _ = ask(1, request(9))
         let reports = (1...130).map { _ in serving.snapshotMakingProgressed() }
@@ -41,7 +41,7 @@ struct SnapshotServingTests {
         #expect(reports[63] == [.send(.snapshotInProgress, peers[0])])
     }
 
-    @Test mutating func whereThereIsNoneItIsSaid() {
+    @Test mutating func peerIsToldWhenNoSnapshotIsAvailable() {
         _ = ask(0, request(0, of: 0))
         #expect(serving.snapshotBecameReady(nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])
         #expect(serving.pendingRequestCount == 0)
@@ -50,7 +50,7 @@ struct SnapshotServingTests {
         #expect(serving.chunkWasRead(piece, nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])
     }
 
-    @Test mutating func readsAreBoundedForEachAndForAll() {
+    @Test mutating func chunkReadsAreBoundedPerPeerAndInTotal() {
         var reads = 0
         for index in peers.indices {
             for offset in 1...40 as ClosedRange<UInt64> { reads += ask(index, request(offset)).count }
@@ -74,7 +74,7 @@ struct SnapshotServingTests {
         #expect(sent >= peers.count * SnapshotServing.queuedRequestsPerPeerMax)
     }
 
-    @Test mutating func aLeaderReadsOnePieceAtATime() {
+    @Test mutating func leaderReadsOneChunkAtATime() {
         #expect(ask(0, request(1), isLeader: true).count == 1)
         #expect(ask(0, request(2), isLeader: true) == [])
         #expect(ask(1, request(1), isLeader: true) == [])
@@ -82,7 +82,7 @@ struct SnapshotServingTests {
         #expect(serving.chunkWasRead(piece, chunk(1), isLeader: true)?.count == 2, "the piece, and the next read")
     }
 
-    @Test mutating func aRequestThatWaitsIsNotTakenTwice() {
+    @Test mutating func duplicateRequestsAreNotQueued() {
         for _ in 0..<5 { _ = ask(0, request(1)) }
         #expect(serving.pendingRequestCount <= 3)
     }

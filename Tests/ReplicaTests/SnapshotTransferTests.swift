@@ -9,7 +9,7 @@ import Testing
 /// Simulates both sides of a transfer. The network loses, delays and reorders messages, and the receiver's process restarts now and then.
 @Suite("Snapshots arrive whole")
 struct SnapshotTransferTests {
-    @Test(arguments: 1...200 as ClosedRange<UInt64>) func whateverTheNetworkDoes(seed: UInt64) {
+    @Test(arguments: 1...200 as ClosedRange<UInt64>) func snapshotArrivesIntactDespiteLossAndRestarts(seed: UInt64) {
         var run = TransferRun(seed: seed)
         let isWhole = run.untilInstalled()
         #expect(isWhole, "seed \(seed): nothing after \(run.now)")

@@ -19,7 +19,7 @@ import Testing
     }
 
     @Test(arguments: [1, 3] as [UInt16], [ReadMode.lease, .quorum])
-    func aReplicaEmptiesTheCachesForAsLongAsItIsCutOff(node: UInt16, reads: ReadMode) throws {
+    func partitionedReplicaKeepsInvalidatingClientCaches(node: UInt16, reads: ReadMode) throws {
         let world = makeWorld(reads: reads)
         let life = try #require(world[node].life)
         var count = 0
@@ -37,7 +37,7 @@ import Testing
         #expect(count == 2 && world.failures == [])
     }
 
-    @Test func aStaleReplicaTellsItsSubscribersAndConfirmsNothing() throws {
+    @Test func staleReplicaInvalidatesSubscribersAndIgnoresRenewals() throws {
         let world = makeWorld()
         let life = try #require(world[3].life)
         var sent: [KeyChanges?] = []

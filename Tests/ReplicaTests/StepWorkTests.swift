@@ -19,13 +19,13 @@ import Testing
     }
 
     @Test(arguments: [(1_000, 1, 12_000), (500, 30, 12_000), (1_000, 30, 24_000), (4_000, 1, 48_000), (1_000, 500, 65_535)])
-    func aStepTakesItsUsualTimeOrThatOfTheLog(speed: Int, log: Int, expected: Int) {
+    func stepSizeAdaptsToTableSpeedAndLogLatency(speed: Int, log: Int, expected: Int) {
         var table = Table()
         table.run(steps: 1_000, unitsPerMillisecond: Int64(speed), logMilliseconds: Int64(log))
         #expect(Int(table.work.workUnitsPerStep) == expected)
     }
 
-    @Test func stepsShrinkSoonWhenTheirWorkCostsMore() {
+    @Test func stepsShrinkQuicklyWhenTheTableSlowsDown() {
         var table = Table()
         table.run(steps: 256, unitsPerMillisecond: 4_000, logMilliseconds: 1)
         #expect(table.work.workUnitsPerStep == 48_000)

@@ -10,7 +10,7 @@ struct StorageLifeTests {
         .write(SetString(key: [UInt8](key.utf8), value: [1]))
     }
 
-    @Test func aFullDiskTakesDeletesOnly() throws {
+    @Test func fullDiskAcceptsOnlyDeletes() throws {
         let shard = try LoneShard()
         shard.run()
         #expect(shard.ask(set("a")) == .outcome(.set(isApplied: true, previous: nil)))
@@ -25,7 +25,7 @@ struct StorageLifeTests {
         #expect(shard.ask(set("b")) == .outcome(.set(isApplied: true, previous: nil)), "it recovers by itself")
     }
 
-    @Test func theLogIsGivenUpButForItsTail() throws {
+    @Test func logIsCompactedExceptForItsTail() throws {
         var limits = ShardLimits()
         limits.logSlotsKeptForCatchUp = 3
         let shard = try LoneShard(limits: limits)
@@ -45,7 +45,7 @@ struct StorageLifeTests {
     }
 
     /// An idle table reports nothing more.
-    @Test func aFullDiskEndsTheTailOfAnIdleLog() throws {
+    @Test func fullDiskCompactsTheTailOfAnIdleLog() throws {
         let shard = try LoneShard()
         shard.run()
         for number in 0..<10 { _ = shard.ask(set("\(number)")) }
@@ -57,7 +57,7 @@ struct StorageLifeTests {
     }
 
     /// The peer finds a snapshot at a node of its own release, or after it has been upgraded.
-    @Test func aPeerWhoseProgramIsOlderGetsNoSnapshot() throws {
+    @Test func peerWithAnOlderReleaseGetsNoSnapshot() throws {
         let shard = try LoneShard(nodes: 3)
         shard.run()
         var problems: [ShardProblem] = []
@@ -71,7 +71,7 @@ struct StorageLifeTests {
         #expect(shard.snapshotCalls == [])
     }
 
-    @Test func aLostTableComesFromAPeer() throws {
+    @Test func lostTableIsRestoredFromAPeersSnapshot() throws {
         let shard = try LoneShard(nodes: 3, awaiting: Slot(100))
         shard.run()
         let request = SnapshotRequest(atLeast: 100, slot: 0, offset: 0, supportedLevel: FeatureLevel.newest.rawValue)
@@ -96,7 +96,7 @@ struct StorageLifeTests {
         #expect(shard.snapshotCalls.count == calls, "nothing is asked where nothing is wanted")
     }
 
-    @Test func aRefusedSnapshotIsFetchedFromAnother() throws {
+    @Test func refusedSnapshotIsFetchedFromAnotherPeer() throws {
         let shard = try LoneShard(nodes: 3, awaiting: Slot(100))
         shard.run()
         let asked = try #require(shard.sent.last).to
@@ -130,7 +130,7 @@ struct StorageLifeTests {
         #expect(read == .refused("ERR the snapshot at slot 8 is not kept any more: make a new one"))
     }
 
-    @Test func aBackupLearnsHowMuchRoomIsLacking() throws {
+    @Test func backupErrorSaysHowMuchDiskSpaceIsMissing() throws {
         let shard = try LoneShard()
         var made: AdministrationReply?
         shard.server.administer(.makeSnapshot) { made = $0 }
@@ -139,7 +139,7 @@ struct StorageLifeTests {
         #expect(made == .refused("UNAVAILABLE this node needs 4 MiB more room on its disk to make a snapshot of shard1"))
     }
 
-    @Test func aShortageIsLoggedOnceAndReportedWhileItRecurs() throws {
+    @Test func diskShortageIsLoggedOnceAndReportedWhileItRecurs() throws {
         let shard = try LoneShard()
         let shortage = DiskShortage(missingBytes: 1)
         for _ in 0..<20 { shard.tell(.noDiskSpaceForSnapshot(shortage)) }
@@ -163,14 +163,14 @@ struct StorageLifeTests {
         #expect(shard.sent.filter { $0.message == .rowsHashWanted(slot: 9) }.map(\.to.rawValue) == [2, 3])
     }
 
-    @Test func administratorsWaitInABoundedQueue() throws {
+    @Test func snapshotRequestQueueIsBounded() throws {
         let shard = try LoneShard()
         var replies: [AdministrationReply] = []
         for _ in 0..<9 { shard.server.administer(.makeSnapshot) { replies.append($0) } }
         #expect(replies == [.refused("BUSY shard1 is making or reading other snapshots; try again")])
     }
 
-    @Test func onlyALeaderReplaces() throws {
+    @Test func onlyTheLeaderReplacesMembersAndNeverItself() throws {
         let follower = try LoneShard(nodes: 3)
         follower.run()
         #expect(follower.administer(.replaceMember(NodeID(rawValue: 2))) == .notLeader(nil))

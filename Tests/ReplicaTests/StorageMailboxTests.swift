@@ -22,7 +22,7 @@ struct StorageMailboxTests {
 
     private func applied(_ slot: UInt64) -> StorageEvent { .entriesApplied(upTo: Slot(slot), []) }
 
-    @Test func thoseThatComeTogetherNotifyOnce() {
+    @Test func completionsPostedTogetherNotifyOnce() {
         mailbox.post(applied(1), fromShard: 0)
         mailbox.post(committed, fromShard: 1)
         #expect(count == 1)
@@ -33,7 +33,7 @@ struct StorageMailboxTests {
 
     /// At startup, a node opens all replicas before it creates their servers. Some have rolled their tables forward by then, and report
     /// that only once.
-    @Test func whatComesBeforeItsReplicaIsKept() {
+    @Test func completionIsKeptUntilItsReplicaExists() {
         mailbox.post(applied(1), fromShard: 0)
         mailbox.post(applied(1), fromShard: 1)
         #expect(mailbox.takeCompletions { $0 == 0 }.map(\.ordinal) == [0])
@@ -63,7 +63,7 @@ struct StorageMailboxTests {
         }
     }
 
-    @Test func whatOneShardWaitsForIsNotWhatAnotherDoes() {
+    @Test func awaitedCompletionsAreTrackedPerShard() {
         #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 1))
         mailbox.post(applied(1), fromShard: 1)
         #expect(count == 0)
@@ -71,7 +71,7 @@ struct StorageMailboxTests {
         #expect(count == 1)
     }
 
-    @Test func whatIsThereWhenItBecomesAwaitedIsSaid() {
+    @Test func queuedCompletionIsReportedWhenItBecomesAwaited() {
         #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 0))
         mailbox.post(applied(1), fromShard: 0)
         #expect(!mailbox.setAwaitedCompletions(AwaitedCompletions(includesLedgerCommits: false, includesAppliedEntries: false), ofShard: 0))
@@ -89,7 +89,7 @@ struct TableFeedTests {
         slots.map { SlottedEntry(slot: Slot($0), entry: Entry(ballot: .zero, stamp: .zero, content: .noOperation)) }
     }
 
-    @Test func whatHasWaitedLongEnoughIsDue() {
+    @Test func bufferedEntriesAreFlushedAfterTenMilliseconds() {
         var feed = ChosenEntryBuffer()
         #expect(!feed.isFlushDue(at: start))
         feed.add(entries(1...2), at: start)
@@ -102,7 +102,7 @@ struct TableFeedTests {
         #expect(!feed.isFlushDue(at: start + .milliseconds(29)), "its own time counts")
     }
 
-    @Test func muchIsDueAtOnce() {
+    @Test func bufferIsFlushedImmediatelyAt64Entries() {
         var feed = ChosenEntryBuffer()
         feed.add(entries(1...63), at: start)
         #expect(!feed.isFlushDue(at: start))

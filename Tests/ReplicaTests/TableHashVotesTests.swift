@@ -18,14 +18,14 @@ struct TableHashVotesTests {
 
     private static func instant(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
 
-    @Test mutating func aQuorumsHashIsToldToAllOnce() {
+    @Test mutating func quorumsHashIsProposedOnce() {
         #expect(vote(1, 8, 5) == .init())
         #expect(vote(1, 8, 5) == .init(), "nobody votes twice")
         #expect(vote(2, 8, 5).agreedHashToPropose == TableHash(slot: Slot(8), value: 5))
         #expect(vote(3, 8, 5) == .init())
     }
 
-    @Test mutating func aDifferingNodeIsNamedWheneverItVotes() {
+    @Test mutating func nodeWithADifferentHashIsReportedInAnyVoteOrder() {
         #expect(vote(1, 8, 6) == .init())
         #expect(vote(2, 8, 5) == .init())
         #expect(vote(3, 8, 5) == .init(agreedHashToPropose: TableHash(slot: Slot(8), value: 5), nodesWithWrongHash: [nodes[0]]))
@@ -34,7 +34,7 @@ struct TableHashVotesTests {
         #expect(vote(3, 16, 7, at: 2_000) == .init(agreedHashToPropose: nil, nodesWithWrongHash: [nodes[2]]))
     }
 
-    @Test mutating func atMostOneASecondUnlessATableDiffers() {
+    @Test mutating func hashIsProposedAtMostOncePerSecondUnlessATableDiffers() {
         _ = vote(1, 8, 5)
         #expect(vote(2, 8, 5).agreedHashToPropose != nil)
         _ = vote(1, 16, 5, at: 10)
@@ -49,13 +49,13 @@ struct TableHashVotesTests {
         #expect(votes.tick(at: Self.instant(2_000))?.reportedHashes.map(\.hash) == [9, 5, 9])
     }
 
-    @Test mutating func whereAllAreTheSameCopiesCountToo() {
+    @Test mutating func copiesCountWhenAllHashesMatch() {
         _ = vote(1, 8, 5)
         _ = vote(2, 8, 5, isCopy: true)
         #expect(vote(3, 8, 5, isCopy: true).agreedHashToPropose == TableHash(slot: Slot(8), value: 5))
     }
 
-    @Test mutating func whereNoQuorumIsTheSameAPersonIsAskedOnce() {
+    @Test mutating func disputeIsReportedOnceWhenNoQuorumAgrees() {
         _ = vote(1, 8, 6)
         _ = vote(2, 8, 5, at: 10)
         #expect(votes.deadline == Self.instant(2_010))
@@ -70,7 +70,7 @@ struct TableHashVotesTests {
         #expect(votes.hashDispute == nil && votes.deadline == .distantFuture)
     }
 
-    @Test mutating func whoHasNoVoteIsNotCounted() {
+    @Test mutating func nonVotersHashIsIgnored() {
         #expect(vote(1, 8, 1) == .init())
         #expect(vote(9, 8, 1) == .init())
     }

@@ -21,15 +21,15 @@ struct TransferWindowTests {
         return window.chunkCount
     }
 
-    @Test func overALongWayMoreIsAskedForAtOnce() {
+    @Test func windowGrowsOnAHighLatencyLink() {
         #expect(window { _ in .milliseconds(200) } == TransferWindow.chunkCountMax)
     }
 
-    @Test func whereBandwidthIsShortMoreAtOnceWouldBeNoFaster() {
+    @Test func windowStaysSmallOnALowBandwidthLink() {
         #expect(window { chunks in .milliseconds(1 + 50 * Int64(chunks)) } <= 2 * TransferWindow.chunkCountMin)
     }
 
-    @Test func aPeerThatDropsRequestsIsAskedForFewer() {
+    @Test func windowHalvesAfterALoss() {
         var now = Instant.zero
         var window = TransferWindow(at: now)
         for round in 1...9 as ClosedRange<UInt64> {

@@ -43,7 +43,7 @@ private final class Writer {
 }
 
 @Suite struct WriteGathererTests {
-    @Test func neighboursShareAnEntryAndGetTheirOwnOutcomes() throws {
+    @Test func adjacentWritesShareAnEntryAndGetTheirOwnOutcomes() throws {
         let writer = try Writer()
         writer.send(["INCR a", "INCR b"])
         #expect(writer.clients.unansweredWriteCount == 2)
@@ -94,7 +94,7 @@ private final class Writer {
         #expect(writer.counts == [1, 1])
     }
 
-    @Test func theTailOfTheLogCountsSharedCommands() {
+    @Test func logTailCountsEachCommandOfASharedEntry() {
         var policy = CompactionPolicy(slotsKeptForCatchUp: 100)
         let command = SessionCommand(
             session: .none, sequence: 0, answeredBelow: 0, mutation: .shared(Array(repeating: "INCR a", count: 20)))

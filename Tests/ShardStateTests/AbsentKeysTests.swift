@@ -26,7 +26,7 @@ import Testing
         [.transaction(Transaction(conditions: [], commands: [.mutation(.set("k", "5")), .mutation(.delete("k"))]))],
     ]
 
-    @Test(arguments: writes) func aKeyThatIsAbsentAgainHasChanged(mutations: [Mutation]) throws {
+    @Test(arguments: writes) func watchFailsIfAnAbsentKeyWasCreatedAndDeleted(mutations: [Mutation]) throws {
         var shard = try Shard()
         let watched = try watch("k", in: &shard)
         for (index, mutation) in mutations.enumerated() { try shard.run(mutation, at: UInt64(10 * index)) }
@@ -37,7 +37,7 @@ import Testing
         #expect(try !holds(watched, in: shard), "another client's WATCH does not hide the write")
     }
 
-    @Test func commandsThatDoNotMakeTheKeyLeaveItUnchanged() throws {
+    @Test func watchHoldsAcrossCommandsThatDoNotCreateTheKey() throws {
         var shard = try Shard()
         let watched = try watch("k", in: &shard)
         let others: [Mutation] = [
@@ -49,7 +49,7 @@ import Testing
         #expect(try holds(WatchedKey(key: bytes("k"), modifiedSlot: 0), in: shard), "as watched below feature level 3")
     }
 
-    @Test func aKeyThatWasMadeBeforeItGotAVersionHasChanged() throws {
+    @Test func watchFailsIfTheKeyWasCreatedBeforeItGotAVersion() throws {
         var shard = try Shard()
         try shard.run(.set("k", "1"))
         let watched = try watch("k", in: &shard)
@@ -58,7 +58,7 @@ import Testing
         #expect(try !holds(watched, in: shard))
     }
 
-    @Test func versionsOfAnEarlierAttemptToMoveKeysDoNotCount() throws {
+    @Test func watchVersionsFromAnEarlierMoveAttemptAreDiscarded() throws {
         var former = try Shard()
         let watched = try watch("k", in: &former)
         let versions = Mutation.transfer(.absentKeys(attempt: 1, former.table.machine.absentKeys))
@@ -74,7 +74,7 @@ import Testing
         #expect(try !holds(watched, in: shard))
     }
 
-    @Test func theOldestAreForgottenAndCountAsChanged() throws {
+    @Test func oldestWatchedKeysAreEvictedAndCountAsChanged() throws {
         var shard = try Shard()
         let oldest = try watch("oldest", in: &shard)
         for round in 0..<12 {

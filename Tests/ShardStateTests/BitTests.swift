@@ -24,7 +24,7 @@ import Testing
         return (0..<count).filter { first <= $0 && $0 <= last }
     }
 
-    @Test(arguments: 1...8 as ClosedRange<UInt64>) func rangesAreCountedSearchedAndReturned(seed: UInt64) throws {
+    @Test(arguments: 1...8 as ClosedRange<UInt64>) func bitCountBitPosAndGetRangeMatchTheModel(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         for _ in 0..<300 {
             let isPlain = Bool.random(using: &random)
@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    @Test func zerosFollowAValueUnlessTheRangeEnds() throws {
+    @Test func bitPosSeesTrailingZerosOnlyWithoutAnEndIndex() throws {
         let table = try shard([0xFF, 0xFF]).table
         #expect(try table.answer(.findBit(key: Self.key, isOne: false, .whole)) == .integer(16))
         #expect(try table.answer(.findBit(key: Self.key, isOne: false, Span(from: 0, through: -1))) == .integer(-1))
@@ -130,7 +130,7 @@ import Testing
         #expect(try shard.table.rows.value(of: Self.key) == [0, 0, 1, 2])
     }
 
-    @Test func shorterValuesAreCombinedAsIfZerosFollowed() throws {
+    @Test func bitOpPadsShorterValuesWithZeros() throws {
         let cases: [(Bitwise, [[UInt8]], [UInt8])] = [
             (.and, [[0xF0, 0xFF], [0x3C]], [0x30, 0]), (.and, [[0x3C], [0xF0, 0xFF]], [0x30, 0]), (.or, [[0x01], [0x10, 2]], [0x11, 2]),
             (.xor, [[0xFF, 1], [0x0F], [0x01]], [0xF1, 1]), (.not, [[0x0F, 0]], [0xF0, 0xFF]), (.or, [[5]], [5]), (.and, [[5], []], [0]),
@@ -148,7 +148,7 @@ import Testing
         }
     }
 
-    @Test func nothingCombinedDeletesTheDestination() throws {
+    @Test func bitOpOfAbsentKeysDeletesTheDestination() throws {
         var shard = try shard([1])
         #expect(try shard.run(.combineBits(.or, destination: Self.key, sources: [bytes("b")])) == .integer(0))
         #expect(shard.table.rows.count == 0)

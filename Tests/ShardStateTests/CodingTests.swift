@@ -96,23 +96,23 @@ import Testing
             session: SessionID(rawValue: 0x0102_0304_0506_0708), sequence: .max - 1, answeredBelow: 300, previous: 301, mutation: mutation)
     }
 
-    @Test(arguments: mutations) func aCommandComesBackFromItsBytes(mutation: Mutation) throws {
+    @Test(arguments: mutations) func commandRoundTripsThroughItsEncoding(mutation: Mutation) throws {
         let command = Self.command(mutation)
         #expect(try SessionCommand(bytes: command.bytes) == command)
         #expect(SessionCommand.isReadable(command.bytes, atLevel: mutation.neededLevel))
         #expect(!SessionCommand.isReadable(command.bytes, atLevel: mutation.neededLevel - 1))
     }
 
-    @Test(arguments: queries) func aQueryComesBackFromItsBytes(query: Query) throws {
+    @Test(arguments: queries) func queryRoundTripsThroughItsEncoding(query: Query) throws {
         #expect(try Query(bytes: query.bytes) == query)
     }
 
-    @Test(arguments: outcomes) func anOutcomeComesBackFromItsBytes(outcome: Outcome) throws {
+    @Test(arguments: outcomes) func outcomeRoundTripsThroughItsEncoding(outcome: Outcome) throws {
         #expect(try Outcome(bytes: outcome.bytes) == outcome)
     }
 
     /// The bytes are the format of the log, so a change here would break every existing ledger.
-    @Test func theBytesOfACommandAreThoseOfTheFormat() {
+    @Test func commandEncodingMatchesTheLogFormat() {
         let command = SessionCommand(
             session: SessionID(rawValue: 0x0102), sequence: 4, answeredBelow: 2, previous: 3,
             mutation: .set("ab", "xyz", .ifEqual(bytes("w"))))
@@ -140,13 +140,13 @@ import Testing
         }
     }
 
-    @Test func whatIsLeftOverIsAnError() {
+    @Test func trailingBytesAreAnError() {
         #expect(throws: CodingError.trailingBytes(1)) { try SessionCommand(bytes: Self.command(.set("a", "b")).bytes + [0]) }
         #expect(throws: CodingError.trailingBytes(2)) { try Query(bytes: Query.count.bytes + [0, 0]) }
         #expect(throws: CodingError.trailingBytes(1)) { try Outcome(bytes: Outcome.done.bytes + [0]) }
     }
 
-    @Test func anUnknownVersionOrKindIsNamed() {
+    @Test func decodingErrorNamesTheUnknownVersionOrKind() {
         var command = Self.command(.keepSession()).bytes
         command[1] = 200
         #expect(throws: CodingError.unknownKind(200)) { try SessionCommand(bytes: command) }
@@ -162,7 +162,7 @@ import Testing
         #expect(throws: CodingError.unknownKind(200)) { try Outcome(bytes: [1, 200]) }
     }
 
-    @Test func fieldsThatNoWriterWritesAreMalformed() {
+    @Test func invalidFieldValuesAreMalformed() {
         func isMalformed(_ body: () throws -> Void) -> Bool {
             do { try body() } catch CodingError.malformed { return true } catch {}
             return false
@@ -199,7 +199,7 @@ import Testing
         }
     }
 
-    @Test func aForgedCountReservesNothing() {
+    @Test func hugeForgedCountFailsAsTruncated() {
         let huge: [UInt8] = [0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0x01]
         #expect(throws: CodingError.truncated) { try Query(bytes: [1, 2] + huge) }
         #expect(throws: CodingError.truncated) { try Outcome(bytes: [1, 4] + huge) }
@@ -207,7 +207,7 @@ import Testing
         #expect(throws: CodingError.truncated) { try SessionCommand(bytes: Array(Self.command(.delete()).bytes.dropLast()) + huge) }
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64]) func noBytesTrap(seed: UInt64) {
+    @Test(arguments: [1, 2, 3] as [UInt64]) func fuzzedBytesNeverCrashTheDecoder(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let wholes = Self.mutations.map { Self.command($0).bytes }.filter { $0.count < 1_000 }
         for _ in 0..<20_000 {
@@ -223,7 +223,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [0, 1, 127, 128, 16_383, 16_384, 1 << 62, 1 << 63, .max] as [UInt64]) func aVarintComesBack(number: UInt64) throws {
+    @Test(arguments: [0, 1, 127, 128, 16_383, 16_384, 1 << 62, 1 << 63, .max] as [UInt64]) func varintRoundTrips(number: UInt64) throws {
         var writer = ByteWriter()
         writer.writeVarint(number)
         #expect(try ByteReader.reading(writer.bytes) { (reader) throws(CodingError) in try reader.readVarint() } == number)

@@ -18,7 +18,7 @@ import Testing
     }
 
     /// Thousands of members, so that there are boundaries of several levels.
-    @Test(arguments: 0..<4 as Range<UInt64>) func aSortedSetKnowsItsRanks(seed: UInt64) throws {
+    @Test(arguments: 0..<4 as Range<UInt64>) func sortedSetRanksMatchTheModel(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var shard = try Shard()
         var model: [String: Double] = [:]
@@ -65,7 +65,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<6 as Range<UInt64>) func aListIsAnArray(seed: UInt64) throws {
+    @Test(arguments: 0..<6 as Range<UInt64>) func listCommandsMatchAnArrayModel(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var shard = try Shard()
         var model: [String] = []
@@ -115,7 +115,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [10, 300, 1_000]) func everyMemberIsAsLikelyAsAnyOther(count: Int) throws {
+    @Test(arguments: [10, 300, 1_000]) func randomMemberIsUniformlyDistributed(count: Int) throws {
         var shard = try Shard()
         _ = try run(&shard, "SADD k", (0..<count).map { bytes("member \($0)") })
         var seen: [String: Int] = [:]
@@ -129,7 +129,7 @@ import Testing
         #expect(Set(Self.texts(try shard.draw("SRANDMEMBER k \(count / 10)", seed: 3))).count == count / 10)
     }
 
-    @Test func aScanMeetsEveryFieldOnceWhileOthersComeAndGo() throws {
+    @Test func hashScanReturnsEachFieldOnceWhileOthersChange() throws {
         var shard = try Shard()
         let lasting = (0..<2_000).map { bytes("lasting \($0)") }
         _ = try run(&shard, "HSET k", lasting.flatMap { [$0, $0] })
@@ -146,7 +146,7 @@ import Testing
         #expect(seen.count == lasting.count && Set(seen) == Set(lasting))
     }
 
-    @Test func scoresAreWrittenAsRedisDoes() {
+    @Test func scoresAreFormattedAsInRedis() {
         let texts: [(Double, String)] = [
             (0, "0"), (-0.0, "-0"), (3, "3"), (-17, "-17"), (0.1, "0.1"), (3.14159, "3.14159"), (1e20, "1e+20"), (1.5e300, "1.5e+300"),
             (1e-5, "0.00001"), (1.25e-7, "1.25e-7"), (123_456_789.125, "123456789.125"), (.infinity, "inf"), (-.infinity, "-inf"),
@@ -165,7 +165,7 @@ import Testing
 
     private func ask(_ shard: Shard, _ line: String) throws -> Outcome { try shard.table.answer(.request(line)) }
 
-    @Test func aFieldGoesAtItsTimeAndTheOthersStay() throws {
+    @Test func hashFieldExpiresWithoutAffectingOtherFields() throws {
         var shard = try Shard()
         _ = try run(&shard, "HSET h", ["a", "1", "b", "2", "c", "3"], at: 1_000)
         #expect(try run(&shard, "HPEXPIRE h 500 FIELDS 3 a x b", at: 1_000) == .integers([1, -2, 1]))
@@ -194,7 +194,7 @@ import Testing
     }
 
     /// Most fields have expired, but are not removed yet.
-    @Test func onlyLivingFieldsAreDrawn() throws {
+    @Test func randomFieldSkipsExpiredFields() throws {
         var shard = try Shard()
         let names = (0..<1_000).map { "f\($0)" }
         _ = try run(&shard, "HSET h", names.flatMap { [$0, "1"] }, at: 1_000)
@@ -211,7 +211,7 @@ import Testing
     }
 
     /// Each replica picks the members itself when it applies the command.
-    @Test func allReplicasDrawTheSameMembers() throws {
+    @Test func allReplicasPopTheSameRandomMembers() throws {
         let drawn = try (0..<3).map { _ in
             var shard = try Shard()
             _ = try run(&shard, "SADD h", (0..<100).map { "m\($0)" }, at: 1_000)
@@ -221,7 +221,7 @@ import Testing
         #expect(members.count == 5 && Set(drawn).count == 1)
     }
 
-    @Test func whatIsWrittenAnewLivesOn() throws {
+    @Test func overwritingAFieldClearsItsTTLButIncrementKeepsIt() throws {
         var shard = try Shard()
         _ = try run(&shard, "HSETEX h PX 100 FIELDS 2 a 1 b 1", at: 1_000)
         _ = try run(&shard, "HSET h", ["a", "2"], at: 1_000)

@@ -8,7 +8,7 @@ private let second = Database(1) ?? .first
 private let last = Database(15) ?? .first
 
 @Suite struct DatabaseTests {
-    @Test func aKeyIsStoredApartInEachDatabase() {
+    @Test func storedKeyEncodesItsDatabaseAndSortsNextToItsName() {
         #expect(Database(16) == nil && Database(-1) == nil)
         for name in [[], bytes("a"), [0], [0xFF], [0x00, 0xFF, 0x64, 0x62, 0xFF], [UInt8](repeating: 1, count: 9)] {
             #expect(Database.first.stored(name) == name)
@@ -22,7 +22,7 @@ private let last = Database(15) ?? .first
         }
     }
 
-    @Test func sizesCanBeWrittenAndRead() throws {
+    @Test func databaseSizesRoundTripThroughText() throws {
         var sizes = OtherDatabases()
         #expect(sizes.description == "" && OtherDatabases("") == sizes)
         for _ in 0..<3 { sizes.add(1, of: last.stored(bytes("a"))) }
@@ -36,7 +36,7 @@ private let last = Database(15) ?? .first
     }
 
     /// Each database is compared with a shard that has nothing else.
-    @Test(arguments: 0..<40 as Range<UInt64>) func databasesDoNotMeet(seed: UInt64) throws {
+    @Test(arguments: 0..<40 as Range<UInt64>) func databasesAreIsolatedFromEachOther(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var shared = try Shard()
         var alone = [try Shard(), try Shard(), try Shard()]

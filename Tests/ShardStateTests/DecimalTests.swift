@@ -36,7 +36,7 @@ import Testing
         "1e99999999999999999999",
         String(repeating: "0", count: 5_120),
     ])
-    func whatIsNoNumberIsRefused(text: String) throws {
+    func nonNumericTextIsRefused(text: String) throws {
         #expect(try sum(text, "1") == .failed(.notADecimal))
         #expect(try sum("1", text) == .failed(.notADecimal))
     }

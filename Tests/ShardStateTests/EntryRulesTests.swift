@@ -17,7 +17,7 @@ import Testing
         return try shard.table.apply(bytes: command(mutation, sequence: slot, limit: limit).bytes, slot: slot, stamp: shard.stamp)
     }
 
-    @Test(arguments: EntryRules.allCases) func theLeaderAddsTheLimitInPlace(rules: EntryRules) throws {
+    @Test(arguments: EntryRules.allCases) func limitsAreAddedToAnEncodedCommandInPlace(rules: EntryRules) throws {
         let pop = try Mutation.request("LPOP list 5")
         for mutation in [pop, .transaction(Transaction(conditions: [], commands: [.mutation(pop)]))] {
             var proposal = command(mutation).bytes
@@ -31,7 +31,7 @@ import Testing
         #expect(!SessionCommand.needsLimits(command(.set("a", "b")).bytes))
     }
 
-    @Test(arguments: EntryRules.allCases) func aFlushOfOneDatabaseIsMarkedFromLevelSevenOn(rules: EntryRules) throws {
+    @Test(arguments: EntryRules.allCases) func singleDatabaseFlushCarriesItsRulesFromLevelSeven(rules: EntryRules) throws {
         let unlimited: Bytes = command(.write(Flush(database: Database(1)))).bytes
         var proposal: Bytes = unlimited
         SessionCommand.add(answerBytesMax: 77, workMax: 500, rules: rules, to: &proposal)
@@ -70,7 +70,7 @@ import Testing
     }
 
     /// A replica of release 0.2.0 reads the other database's key, and an entry without a limit has to give the same rows everywhere.
-    @Test func sortStoresAnotherDatabasesKeyOnlyFromAnOlderEntry() throws {
+    @Test func sortReadsAnotherDatabasesKeyOnlyInAnOldFormatEntry() throws {
         var shard = try Shard()
         let other = try #require(Database(1)).stored(bytes("a"))
         try shard.run(.write(SetString(key: other, value: bytes("secret"))))
@@ -84,7 +84,7 @@ import Testing
         #expect(try shard.table.answer(stored) == .value("secret"))
     }
 
-    @Test func everyNameIsAnotherKeyInEveryDatabase() {
+    @Test func storedKeysNeverCollideAcrossDatabases() {
         let databases = [0, 1, 15].compactMap { Database($0) }
         let ends: [[UInt8]] = [[]] + [0, 1, 15, 16].map { [0x00, 0xFF, 0x64, 0x62, 0xFF, $0] }
         let names = Set(ends.flatMap { first in ends.flatMap { second in ends.map { first + second + $0 } } })
@@ -99,12 +99,12 @@ import Testing
     }
 
     /// Its positions would lie beyond the value.
-    @Test func aPartOfAValueInBitsIsRefused() {
+    @Test func getRangeInBitUnitsIsRefused() {
         let query = Query.encoded(kind: 9, list, Span(from: 0, through: nil, unit: .bits).write)
         #expect(throws: CodingError.malformed("a part of a value in bits")) { try Query(bytes: query) }
     }
 
-    @Test func transactionsInTransactionsAreRefusedBeforeTheyAreDecoded() {
+    @Test func nestedTransactionsAreRefusedBeforeDecoding() {
         // Each level is a transaction whose only command is the level below.
         var (heads, length) = ([[UInt8]](), 0)
         for _ in 0..<200_000 {

@@ -23,12 +23,12 @@ import Testing
         #expect(try StateMachine().answer(scan, from: rows) == .page(next: 0, keys: [bytes("key")]))
     }
 
-    @Test func expiredKeysCountTowardsTheBoundOfAPage() throws {
+    @Test func expiredKeysCountTowardsTheScanPageLimit() throws {
         let rows = rows(expired: 5, lasting: ["key"])
         #expect(try StateMachine().answer(.scan(after: 0, count: 2, pattern: nil), from: rows) == .page(next: 2, keys: []))
     }
 
-    @Test(arguments: [0, 3] as [Int64]) func aRandomKeyHasNotExpired(databaseNumber: Int64) throws {
+    @Test(arguments: [0, 3] as [Int64]) func randomKeySkipsExpiredKeys(databaseNumber: Int64) throws {
         let database = try #require(Database(databaseNumber))
         let rows = rows(expired: 200, lasting: ["key"], in: database)
         for seed: UInt64 in 0..<20 { #expect(try StateMachine().answer(.randomKey(seed: seed, in: database), from: rows) == .value("key")) }
@@ -46,7 +46,7 @@ import Testing
         #expect(outcome == .page(next: 0, keys: [bytes("key")]))
     }
 
-    @Test(arguments: EntryRules.allCases) func anEntryLeavesOutExpiredKeysFromLevelEightOn(rules: EntryRules) throws {
+    @Test(arguments: EntryRules.allCases) func loggedScanAndRandomKeySkipExpiredKeysFromLevelEight(rules: EntryRules) throws {
         var shard = try Shard()
         try shard.run(.write(SetString(key: bytes("key"), value: [], timeToLive: .milliseconds(10))), at: 1)
         let slot = shard.table.appliedUpTo + 1

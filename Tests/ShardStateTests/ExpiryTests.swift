@@ -11,7 +11,7 @@ import Testing
         try shard.table.answer(.read(GetTimeToLive(key: bytes(key), isInstant: false)))
     }
 
-    @Test func aKeyLivesUntilTheLogSaysThatItsTimeHasCome() throws {
+    @Test func keyExpiresWhenTheLogsTimeReachesItsExpiry() throws {
         var shard = try Shard()
         try shard.run(set("a", .milliseconds(100)), at: 1_000)
         #expect(try left(shard) == .integer(100))
@@ -47,7 +47,7 @@ import Testing
         #expect(try left(shard, "b") == .integer(100))
     }
 
-    @Test func aKeyThatWasWrittenAnewIsNotRemoved() throws {
+    @Test func expiryDoesNotRemoveAnOverwrittenKey() throws {
         var shard = try Shard()
         try shard.run(set("a", .milliseconds(100)), at: 1_000)
         try shard.run(.set("a", "2"))
@@ -55,7 +55,7 @@ import Testing
         #expect(try shard.value("a") == "2")
     }
 
-    @Test func onlySomeWritesKeepTheTime() throws {
+    @Test func modifyingWritesKeepTheTTLAndOverwritesClearIt() throws {
         let keeping: [Mutation] = [
             .increment("a"), .append("a", "0"), .setRange(key: bytes("a"), offset: 0, value: bytes("2")),
             .incrementDecimal(key: bytes("a"), by: bytes("1.5")), set("a", .unchanged),
@@ -93,7 +93,7 @@ import Testing
         ConditionCase(condition: .ifEarlier, holds: [true, false, true]),
         ConditionCase(condition: .ifAnyAndEarlier, holds: [false, false, true]),
     ])
-    func expireHeedsItsCondition(test: ConditionCase) throws {
+    func expireRespectsItsCondition(test: ConditionCase) throws {
         let before: [TimeToLive] = [.unlimited, .milliseconds(50), .milliseconds(500)]
         for (timeToLive, holds) in zip(before, test.holds) {
             var shard = try Shard()
@@ -104,7 +104,7 @@ import Testing
         }
     }
 
-    @Test func aTimeThatHasPassedDeletes() throws {
+    @Test func expireWithAPastTimeDeletesTheKey() throws {
         for timeToLive in [.milliseconds(0), .milliseconds(-5), .until(999), .until(1_000)] as [TimeToLive] {
             var shard = try Shard()
             try shard.run(.set("a", "1"))
@@ -113,7 +113,7 @@ import Testing
         }
     }
 
-    @Test func persistAndGetChangeTheTime() throws {
+    @Test func persistAndGetExChangeTheTTL() throws {
         var shard = try Shard()
         try shard.run(set("a", .milliseconds(100)), at: 1_000)
         #expect(try shard.run(.getAndExpire(key: bytes("a"), .until(3_000)), at: 1_000) == .value("1"))

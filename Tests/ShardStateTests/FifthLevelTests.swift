@@ -60,7 +60,7 @@ import Testing
         }
     }
 
-    @Test(arguments: writes) func aWriteThatStopsChangesNothing(line: String) throws {
+    @Test(arguments: writes) func writeWithAnOversizedAnswerChangesNothing(line: String) throws {
         try fill(for: line)
         let (before, write) = (table.rows, try Mutation.request(line))
         let transaction = Transaction(conditions: [], commands: [.mutation(.set("a", "b")), .mutation(write)])
@@ -79,7 +79,7 @@ import Testing
         #expect(try apply(transaction(5), rules: .fourth) != .failed(.answersTooLarge))
     }
 
-    @Test(arguments: [EntryRules.fourth, .fifth]) func aGroupHasConsumersOfAnyName(rules: EntryRules) throws {
+    @Test(arguments: [EntryRules.fourth, .fifth]) func consumerNamedWith0xFFBytesIsDestroyedFromLevelFive(rules: EntryRules) throws {
         let (group, consumer): (Bytes, Bytes) = ([0xFF], Bytes(repeating: 0xFF, count: 12))
         try apply(.request("XGROUP CREATE x", [group] + words("0 MKSTREAM")))
         try apply(.request("XGROUP CREATECONSUMER x", [group, consumer]))
@@ -88,7 +88,7 @@ import Testing
         #expect(table.rows.allElements.count == (rules == .fifth ? 0 : 1), "release 0.4.0 leaves the consumer behind")
     }
 
-    @Test func aShardRefusesAPatternWhoseLastKeysHaveLeft() throws {
+    @Test func sortIsRefusedIfPartOfItsPatternsRangeHasMoved() throws {
         let moved = KeyBounds(lower: bytes("a") + [0xFF, 0xFF, 1], upper: nil)
         guard case .integers(let numbers) = try apply(.transfer(.begin(receiver: 7, moved))) else { throw RequestError("no attempt") }
         try apply(.transfer(.handOver(receiver: 7, attempt: UInt64(numbers[0] ?? 0))))

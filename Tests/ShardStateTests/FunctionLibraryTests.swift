@@ -45,7 +45,7 @@ import Testing
     }
 
     /// `FLUSHALL` deletes only keys.
-    @Test func librariesOutliveTheKeys() throws {
+    @Test func librariesSurviveFlushAll() throws {
         var shard = try Shard()
         try shard.run(.changeLibraries(.load([library("a", "f")], .append)))
         try shard.run(.write(Flush()))

@@ -23,14 +23,14 @@ import Testing
         #expect(Glob(bytes(pattern)).matches(bytes(key)) == isMatch)
     }
 
-    @Test func bytesOutsideOfTextMatchToo() {
+    @Test func patternsMatchBinaryBytes() {
         #expect(Glob([0xFF, 0x2A, 0x00]).matches([0xFF, 0x80, 0x81, 0x00]))
         #expect(Glob([0x5B, 0x80, 0x2D, 0xFF, 0x5D]).matches([0xC3]))
         #expect(!Glob([0x5B, 0x80, 0x2D, 0xFF, 0x5D]).matches([0x7F]))
     }
 
     /// Backtracking over every star would take practically forever.
-    @Test func aPathologicalPatternTakesNoLongTime() {
+    @Test func pathologicalPatternFinishesQuickly() {
         let stars = (0..<200).flatMap { _ in bytes("a*") } + bytes("b")
         let key = [UInt8](repeating: UInt8(ascii: "a"), count: 4_000)
         #expect(!Glob(stars).matches(key))
@@ -40,7 +40,7 @@ import Testing
     }
 
     /// Compares the matcher with a recursive definition of the pattern language.
-    @Test(arguments: [11, 12] as [UInt64]) func aPatternMatchesAsDefined(seed: UInt64) {
+    @Test(arguments: [11, 12] as [UInt64]) func matcherAgreesWithARecursiveReference(seed: UInt64) {
         func defined(_ pattern: ArraySlice<UInt8>, _ key: ArraySlice<UInt8>) -> Bool {
             guard let first = pattern.first else { return key.isEmpty }
             if first == UInt8(ascii: "*") {

@@ -52,7 +52,7 @@ private struct PipelinedShard {
 @Suite struct LockOrderTests {
     private let deferred = Outcome.failed(.deferred)
 
-    @Test func noCommandPassesAnEarlierOneThatWaitsForATransaction() throws {
+    @Test func pipelinedCommandsDoNotOvertakeOneThatWaitsForALock() throws {
         var shard = try PipelinedShard()
         #expect(try shard.send(.request("INCR before")) == .integer(1))
         for next in [try .request("INCR k"), try .request("INCR a"), Mutation.shared(["INCR b", "INCR c"]), try .request("INCR d")] {
@@ -73,14 +73,14 @@ private struct PipelinedShard {
         #expect(shard.late.map(\.outcome) == [.transaction([.integer(1), .integer(1)])])
     }
 
-    @Test func theOrderAlsoHoldsBehindAnotherClientsWaitingCommand() throws {
+    @Test func pipelineOrderHoldsBehindAnotherClientsWaitingCommand() throws {
         var shard = try PipelinedShard()
         try shard.apply(.request("MSET k 1 j 1"))
         try shard.send(.request("INCR j"))
         #expect(try shard.send(.request("INCR a")) == deferred)
     }
 
-    @Test func aPipelinePassesItsCommandThatWaitsOnlyForALongOne() throws {
+    @Test func pipelineOvertakesACommandThatOnlyWaitsForALongOne() throws {
         var shard = try PipelinedShard()
         shard.workMax = 20
         try shard.apply(.request("SADD long " + (0..<100).map(String.init).joined(separator: " ")))
@@ -88,7 +88,7 @@ private struct PipelinedShard {
         #expect(try shard.send(.request("INCR a")) == .integer(1))
     }
 
-    @Test func aTransactionPassesThePipelineThatWaitsForIt() throws {
+    @Test func transactionOvertakesThePipelineThatWaitsForIt() throws {
         var shard = try PipelinedShard()
         try shard.send(.request("INCR k"))
         try shard.send(.request("INCR a"))
@@ -97,7 +97,7 @@ private struct PipelinedShard {
         #expect(shard.late.map(\.outcome) == [.integer(11), .integer(21)])
     }
 
-    @Test func theRestOfAPipelineGoesOnOnceTheDecisionIsOverdue() throws {
+    @Test func pipelineResumesOnceTheDecisionIsOverdue() throws {
         var shard = try PipelinedShard()
         try shard.prepare("SET k 10")
         try shard.send(.shared(["INCR k", "INCR a"]))
@@ -107,7 +107,7 @@ private struct PipelinedShard {
         #expect(Set(shard.late.map(\.outcome)) == [.transaction([.failed(.undecided), .integer(1)]), .integer(1)])
     }
 
-    @Test func keysCountAfterAFlushThatHasWaitedSinceAHandOver() throws {
+    @Test func keyCountIsCorrectAfterAFlushDeferredDuringHandover() throws {
         var shard = try PipelinedShard()
         for number in 1...600 { try shard.apply(.request("SET m\(number) moves")) }
         try shard.apply(.transfer(.begin(receiver: 2, KeyBounds(lower: bytes("m"), upper: nil))))

@@ -32,7 +32,7 @@ private struct ShardWithLists {
 }
 
 @Suite struct LongArrivalsTests {
-    @Test func aBurstOfLongCommandsGetsFewWholeAttempts() throws {
+    @Test func burstOfLongCommandsLowersTheWorkLimit() throws {
         var shard = try ShardWithLists()
         for _ in 0..<3 {
             #expect(try !shard.isRefused(searching: "medium"))
@@ -50,7 +50,7 @@ private struct ShardWithLists {
     }
 
     /// Otherwise the refusals that the lower limit causes would keep it low for ever.
-    @Test(arguments: [1250, 999] as [UInt64]) func theLowerLimitEndsByItself(stamp: UInt64) throws {
+    @Test(arguments: [1250, 999] as [UInt64]) func loweredWorkLimitExpires(stamp: UInt64) throws {
         var shard = try ShardWithLists()
         for _ in 0..<3 { #expect(try shard.isRefused(searching: "long")) }
         shard.stamp = 1249
@@ -60,7 +60,7 @@ private struct ShardWithLists {
         #expect(shard.table.machine.deferred.checksums.isEmpty)
     }
 
-    @Test func aRestartedReplicaKnowsTheBurst() throws {
+    @Test func longCommandBurstStateSurvivesARestart() throws {
         var shard = try ShardWithLists()
         for _ in 0..<3 { #expect(try shard.isRefused(searching: "long")) }
         var written: [UInt64: UInt64] = [:]
@@ -70,7 +70,7 @@ private struct ShardWithLists {
     }
 
     /// A replica of release 0.6.0 would not know the record.
-    @Test func entriesOfEarlierLevelsAreNotCounted() throws {
+    @Test func entriesOfEarlierLevelsDoNotCountTowardsABurst() throws {
         var shard = try ShardWithLists()
         #expect(try shard.apply(.request("LREM long 0 none"), rules: .fifth) == .failed(.deferred))
         #expect(shard.table.machine.deferred.checksums.count == 2)

@@ -10,7 +10,7 @@ struct LongStringTests {
     private func paged(_ value: StringValue) -> PagedString? { if case .paged(let string) = value { string } else { nil } }
 
     /// The second length is near the end of a group of pages.
-    @Test(arguments: [StringValue.longBytesMin, (256 << 10) - 3]) func pagesBehaveAsAnArray(length: Int) throws {
+    @Test(arguments: [StringValue.longBytesMin, (256 << 10) - 3]) func pagedStringMatchesAnArrayModel(length: Int) throws {
         var random = SplitMix64(seed: UInt64(length))
         var model = (0..<length).map { UInt8(truncatingIfNeeded: $0 % 251) }
         var value = StringValue.flat(model)
@@ -51,11 +51,11 @@ struct LongStringTests {
         #expect(copied == 1)
     }
 
-    @Test func theDigestIsPartOfTheLogsFormat() {
+    @Test func longStringDigestMatchesTheLogFormat() {
         #expect(StringValue.flat((0..<5000).map { UInt8($0 % 251) }).digest == 0x140B_0513_E3A0_5AAE)
     }
 
-    @Test(arguments: [3, 4] as [UInt16]) func aScriptExpectsEachBitOfALongString(level: UInt16) throws {
+    @Test(arguments: [3, 4] as [UInt16]) func scriptPreconditionDetectsAMovedBitInALongString(level: UInt16) throws {
         var shard = try Shard()
         try shard.run(.request("SETBIT k 200000 1"))
         var found = StringValue.empty

@@ -49,7 +49,7 @@ import Testing
             .prepare(PrepareRequest(id: TransactionID(number: 1, coordinator: 1), participants: [], mayWait: false, transaction: part)))
     }
 
-    @Test mutating func theCopyIsHiddenUntilItOpens() throws {
+    @Test mutating func copiedKeysAreHiddenUntilTheMergeOpens() throws {
         let attempt = try copy("a", "b")
         #expect(try high.run(.set("a", "too early")) == .failed(.keysElsewhere))
         #expect(try high.table.answer(.count) == .integer(1))
@@ -74,7 +74,7 @@ import Testing
         [.transaction(Transaction(conditions: [], commands: [.mutation(.write(Flush(database: .first))), .mutation(setOwnKey)]))],
     ]
 
-    @Test(arguments: interruptions.indices) mutating func anEarlierCopyNeverCounts(interruption: Int) throws {
+    @Test(arguments: interruptions.indices) mutating func keyCountExcludesRowsOfAnUnfinishedCopy(interruption: Int) throws {
         let expiring = TransferredRow.string(key: bytes("a"), value: [], expiresAt: 1 << 60)
         // With this key, a flush of one database does not empty the table.
         try high.run(.write(SetString(key: try #require(Database(2)).stored(bytes("z")), value: [])))
@@ -92,7 +92,7 @@ import Testing
         try expectCounts(keys: 2, expiring: 1)
     }
 
-    @Test mutating func aMergeThatBeganAtAnEarlierLevelCountsOnceItHasDeletedItsEarlierCopy() throws {
+    @Test mutating func olderLevelMergeCanCountKeysOnceItsOldCopyIsCleared() throws {
         let next = try copy("a", "b") + 1
         try high.run(step(.prepare(attempt: next, Self.moved, keepsSizes: true)))
         #expect(try high.table.answer(.count) == .failed(.keysElsewhere))
@@ -116,7 +116,7 @@ import Testing
         #expect(next == (isPrepared ? .failed(.locked) : .integer(0)))
     }
 
-    @Test mutating func aShardTakesOnlyKeysThatAdjoinItsOwn() throws {
+    @Test mutating func mergeAcceptsOnlyAnAdjacentKeyRange() throws {
         #expect(try high.run(step(.prepare(attempt: 5, KeyBounds(lower: [], upper: bytes("g"))))) == .failed(.keysElsewhere))
         #expect(try high.run(step(.prepare(attempt: 5, KeyBounds(lower: [], upper: bytes("n"))))) == .failed(.keysElsewhere))
         var waiting = try Shard()
@@ -124,7 +124,7 @@ import Testing
         #expect(try waiting.run(step(.prepare(attempt: 5, Self.moved))) == .failed(.keysElsewhere))
     }
 
-    @Test mutating func watchSeesExactlyTheWritesOfExistingKeys() throws {
+    @Test mutating func mergePreservesWatchVersionsOfExistingKeys() throws {
         let own = try high.table.answer(.modifiedSlots(keys: [bytes("x")]))
         #expect(try open(copy("a")) == .done)
         #expect(try high.table.answer(.modifiedSlots(keys: [bytes("x")])) == own)
@@ -142,7 +142,7 @@ import Testing
         #expect(try high.table.answer(.modifiedSlots(keys: [bytes("c")])) == .integers([0]))
     }
 
-    @Test mutating func aHandOverSaysWhenItWaitsForAnOverdueDecision() throws {
+    @Test mutating func handoverFailsAsUndecidedBehindAnOverdueDecision() throws {
         let handOver = try step(.handOver(receiver: 2, attempt: copy()))
         try low.run(preparedFlush)
         #expect(try low.run(handOver) == .failed(.locked))
@@ -150,14 +150,14 @@ import Testing
         #expect(try low.run(handOver) == .failed(.undecided))
     }
 
-    @Test mutating func anEmptiedShardPreparesNothing() throws {
+    @Test mutating func mergedAwayShardRefusesPrepares() throws {
         #expect(try open(copy()) == .done)
         let part = Transaction(conditions: [], commands: [])
         let request = PrepareRequest(id: TransactionID(number: 1, coordinator: 1), participants: [], mayWait: false, transaction: part)
         #expect(try low.run(.twoPhase(.prepare(request))) == .failed(.keysElsewhere))
     }
 
-    @Test mutating func aSplitIsCalledOffForGoodOrNotAtAll() throws {
+    @Test mutating func splitCancellationIsFinalAndOnlyPossibleBeforeHandover() throws {
         let keys = KeyBounds(lower: bytes("b"), upper: bytes("m"))
         try low.run(.transfer(.begin(receiver: 7, keys)))
         let attempt = low.table.appliedUpTo

@@ -3,7 +3,7 @@ import Testing
 
 /// The numbers in a collection's row are converted eight digits at a time.
 @Suite struct NumberTextTests {
-    @Test func numbersOfEveryLengthHaveTheirDecimalText() {
+    @Test func numbersOfEveryLengthRoundTripAsDecimalText() {
         let groups: [UInt64] = (0..<10_000).map { 100_000_000 + $0 * 10_001 }
         let numbers = groups + (0..<64).flatMap { [UInt64.max >> $0, 1 << $0] } + [0, 99_999_999, 10_000_000_000_000_000]
         let text = [UInt8](numbers.map(String.init).joined(separator: " ").utf8)

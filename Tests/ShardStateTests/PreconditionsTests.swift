@@ -17,7 +17,7 @@ import Testing
         return ExpectedRow(key: bytes(key), content: .collection(collection), expiresAt: nil)
     }
 
-    @Test func theyNeedLevelThreeAndSurviveTheirByteForm() throws {
+    @Test func preconditionsNeedLevelThreeAndRoundTrip() throws {
         var preconditions = Preconditions(time: 7)
         preconditions.libraries = .max
         for mutation in [effects(preconditions, [], [.increment("a")]), .watchAbsent(keys: [bytes("a"), []])] {
@@ -27,7 +27,7 @@ import Testing
         }
     }
 
-    @Test func noTimePassesForTheKeysThatAScriptWrites() throws {
+    @Test func keysDoNotExpireBetweenAScriptsWrites() throws {
         var shard = try Shard()
         try shard.run(.removeExpired(keys: []), at: 1_060)
         let short = Mutation.write(SetString(key: bytes("a"), value: bytes("100"), timeToLive: .until(1_020)))
@@ -37,7 +37,7 @@ import Testing
     }
 
     @Test(arguments: [(UInt64(1_009), true), (1_010, false)])
-    func aFieldMustNotHaveExpiredSinceTheScriptRan(logTime: UInt64, isApplied: Bool) throws {
+    func scriptConflictsIfAFieldExpiredSinceItRan(logTime: UInt64, isApplied: Bool) throws {
         var shard = try Shard()
         for (field, instant) in [("gone", 1_000 as Int64), ("going", 1_010)] {
             try shard.run(.request("HSETEX h PXAT \(instant) FIELDS 1 \(field) 1"), at: 1)
@@ -47,7 +47,7 @@ import Testing
         #expect(try shard.run(script, at: 1_000) == (isApplied ? .value("done") : conflict))
     }
 
-    @Test func theSetOfKeysMustBeTheSame() throws {
+    @Test func scriptConflictsIfTheKeySetChanged() throws {
         let changes: [(mutations: [Mutation], isSame: Bool)] = [
             ([.set("a", "2")], true), ([.set("b", "1")], false), ([.delete("a")], false), ([.delete("a"), .set("b", "1")], false),
             ([.write(RenameKey(key: bytes("a"), destination: bytes("b"), replaces: true))], false), ([.write(Flush())], false),
@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test func theLibrariesMustBeTheSame() throws {
+    @Test func scriptConflictsIfTheLibrariesChanged() throws {
         var shard = try Shard()
         var preconditions = Preconditions(time: 0)
         preconditions.libraries = Preconditions.digest(of: try shard.table.answer(.libraries))
@@ -81,7 +81,7 @@ import Testing
         #expect(try shard.value("order") == "12")
     }
 
-    @Test func aScriptCantCountOnKeysThatHaveMoved() throws {
+    @Test func scriptThatReadAMovedKeyIsRefused() throws {
         let moved = KeyTransfer(.split(to: 1), keys: KeyBounds(lower: bytes("m"), upper: nil), attempt: 1, stage: .handedOver)
         var shard = try Shard(machine: StateMachine(transfers: KeyTransfers([moved])))
         let absent = ExpectedRow(key: bytes("x"), content: nil, expiresAt: nil)

@@ -18,7 +18,7 @@ import Testing
         #expect(try shard.value("a") == "2")
     }
 
-    @Test func nothingHappensIfARowIsNotAsTheScriptHasFoundIt() throws {
+    @Test func scriptHasNoEffectIfARowItReadChanged() throws {
         var shard = try Shard()
         let long = String(repeating: "x", count: 1000)
         try shard.run(.set("short", "1"))
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test(arguments: [nil, Procedure.Position.amongProcedures, .amongCommands])
-    func aProcedureIsReadAsItWasWritten(position: Procedure.Position?) throws {
+    func procedureRoundTripsThroughItsEncoding(position: Procedure.Position?) throws {
         let sources = [Procedure.Source(hash: bytes("hash"), text: bytes("text"))]
         var procedure = Procedure(
             requests: [CopiedArguments(["EVALSHA_RO", "hash", "0"].map(bytes))], sources: sources, keys: [], position: position)
@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    @Test func aShortValueIsNeverTakenForALongOnesHash() {
+    @Test func shortValueNeverEqualsALongValuesHash() {
         let long = [UInt8](repeating: 7, count: 65)
         let hash = SHA1.hash(long) + withUnsafeBytes(of: UInt64(65).littleEndian) { Array($0) }
         #expect(
@@ -66,7 +66,7 @@ import Testing
             ExpectedRow(key: [], content: .string(long), expiresAt: nil) != ExpectedRow(key: [], content: .string(hash), expiresAt: nil))
     }
 
-    @Test func timesFromNowOnBecomeInstants() {
+    @Test func relativeTTLsAreAnchoredToAbsoluteTimes() {
         let set = Mutation.write(SetString(key: [1], value: [2], timeToLive: .milliseconds(50)))
         let fixed = Mutation.write(SetString(key: [1], value: [2], timeToLive: .until(1050)))
         #expect(set.anchored(at: 1000) == fixed)

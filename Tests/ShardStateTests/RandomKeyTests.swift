@@ -27,7 +27,7 @@ import Testing
         return rows
     }
 
-    @Test func everyKeyIsAboutAsLikelyWhateverWasDeleted() throws {
+    @Test func randomKeyIsNearlyUniformAfterAnyDeletions() throws {
         var generator = SplitMix64(seed: 7)
         for shape in Self.shapes {
             let rows = rows(where: shape.standing)
@@ -45,13 +45,13 @@ import Testing
         }
     }
 
-    @Test func whereThereIsNoKeyNoneIsDrawn() throws {
+    @Test func randomKeyOfAnEmptyTableIsNil() throws {
         for rows in [MemoryRows(), rows { _ in false }] {
             for seed: UInt64 in 0..<20 { #expect(try StateMachine().answer(.randomKey(seed: seed), from: rows) == .value(nil)) }
         }
     }
 
-    @Test func theCostDoesNotGrowWithTheTable() throws {
+    @Test func randomKeyListsABoundedNumberOfRows() throws {
         for shape in Self.shapes {
             let counting = CountingRows(rows(where: shape.standing))
             for seed: UInt64 in 0..<50 {

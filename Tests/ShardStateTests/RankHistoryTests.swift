@@ -65,12 +65,12 @@ import Testing
         (4, 9_313_006_546_960_576_274, 607_386),
     ]
 
-    @Test(arguments: recorded) func aHistoryLeavesTheRecordedElements(seed: UInt64, elements: UInt64, _: Int) throws {
+    @Test(arguments: recorded) func sortedSetHistoryProducesTheRecordedDigest(seed: UInt64, elements: UInt64, _: Int) throws {
         #expect(try digest(seed: seed) { try Interpreter().perform($0, slot: 1, on: &$1) } == elements)
     }
 
     /// The work decides whether a transaction takes steps. A pop stages its changes once more, over the limited rows.
-    @Test(arguments: recorded) func aHistoryCostsTheRecordedWork(seed: UInt64, elements: UInt64, work: Int) throws {
+    @Test(arguments: recorded) func sortedSetHistoryCostsTheRecordedWork(seed: UInt64, elements: UInt64, work: Int) throws {
         let limit = WorkLimit(.max)
         let found: UInt64 = try digest(seed: seed) { write, rows in
             var limited = StagedRows(over: rows, limit: limit)

@@ -61,7 +61,7 @@ import Testing
         return SessionCommand(session: SessionID(rawValue: 0), sequence: 0, answeredBelow: 0, mutation: mutation, time: time).bytes
     }
 
-    @Test func eachEntryIsEncodedAsItWasDecoded() {
+    @Test func releasedEntriesReencodeToTheSameBytes() {
         for record in records {
             #expect((try? SessionCommand(bytes: record.entry))?.bytes == record.entry, record.line)
             #expect(SessionCommand.isReadable(record.entry, atLevel: 2), record.line)
@@ -96,10 +96,10 @@ import Testing
 
 @Suite struct OperationSizeTests {
     /// An existential holds three words inline. A larger `SetString` would cost an allocation wherever `AnyWrite.operation` is used.
-    @Test func aSetFitsIntoAnExistential() { #expect(MemoryLayout<SetString>.size == 24) }
+    @Test func setStringFitsInlineInAnExistential() { #expect(MemoryLayout<SetString>.size == 24) }
 
     @Test(arguments: [SetString(key: [1], value: [2, 3]), SetString(key: [1], condition: .ifEqual([4]))])
-    func aSetAnswersLikeAnyOtherWrite(set: SetString) {
+    func erasedSetStringKeepsItsSizeAndKeys(set: SetString) {
         #expect(set.erased.byteCount == set.byteCount)
         #expect(set.erased.routedKeys == set.routedKeys)
     }

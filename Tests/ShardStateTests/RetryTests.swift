@@ -6,7 +6,7 @@ import Testing
 @Suite struct RetryTests {
     /// Sends each command up to three times, with the copies anywhere among later commands. The rows have to be the same as if each command
     /// had come once.
-    @Test(arguments: Array(1...12) as [UInt64]) func retriesComeToTheSameAsOneAttempt(seed: UInt64) throws {
+    @Test(arguments: Array(1...12) as [UInt64]) func retriesHaveTheSameEffectAsOneAttempt(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let mutations = (0..<400).map { _ in random.mutation() }
         var once = try Shard()

@@ -18,7 +18,7 @@ import Testing
         return (next, keys.map { String(decoding: $0, as: UTF8.self) })
     }
 
-    @Test func pagesFollowOneAnotherToTheEnd() throws {
+    @Test func cursorWalksAllPagesToTheEnd() throws {
         let shard = try shard(keys: 5)
         #expect(try scan(shard, count: 2) == (2, ["key1", "key2"]))
         #expect(try scan(shard, after: 2, count: 2) == (4, ["key3", "key4"]))
@@ -27,7 +27,7 @@ import Testing
         #expect(try scan(shard, after: .max, count: 2) == (0, []))
     }
 
-    @Test func aPageCountsTheRowsItLooksAtNotThoseItGives() throws {
+    @Test func scanCountLimitsRowsExaminedNotKeysReturned() throws {
         #expect(try scan(try shard(keys: 5), count: 3, "*3") == (3, ["key3"]))
         #expect(try scan(try shard(keys: 5), count: 3, "*no") == (3, []))
     }
@@ -40,7 +40,7 @@ import Testing
         #expect(try scan(shard, count: 2, "key2*") == (2, ["key2"]), "eleven keys do not fit")
     }
 
-    @Test(arguments: EntryRules.allCases) func anEntryUsesTheIndexOfKeysFromLevelSevenOn(rules: EntryRules) throws {
+    @Test(arguments: EntryRules.allCases) func loggedScanUsesTheKeyIndexFromLevelSeven(rules: EntryRules) throws {
         var table = try shard(keys: 30).table
         let slot = table.appliedUpTo + 1
         let scan = Transaction(conditions: [], commands: [.query(.scan(after: 0, count: 2, pattern: bytes("key3*")))])
@@ -51,13 +51,13 @@ import Testing
         #expect(try table.apply(bytes: command.bytes, slot: slot, stamp: 1_000) == .transaction([page]))
     }
 
-    @Test func aPageHasABound() throws {
+    @Test func scanCountIsClamped() throws {
         let shard = try shard(keys: scanCountMax + 1)
         #expect(try scan(shard, count: .max).keys.count == scanCountMax)
         #expect(try scan(shard, count: -1) == (1, ["key1"]))
     }
 
-    @Test func aScanGivesWhatStandsThroughoutOnce() throws {
+    @Test func scanReturnsEachSurvivingKeyExactlyOnce() throws {
         var shard = try shard(keys: 20)
         var seen: [String] = []
         var cursor: UInt64 = 0

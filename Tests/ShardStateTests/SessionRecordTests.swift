@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct SessionRecordTests {
     /// A table that is regularly stored and read again has to behave like one that never was.
-    @Test(arguments: [21, 22, 23, 24] as [UInt64]) func sessionsReadFromTheirRecordsGoOnAlike(seed: UInt64) throws {
+    @Test(arguments: [21, 22, 23, 24] as [UInt64]) func sessionsReloadedFromRecordsBehaveTheSame(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var machine = StateMachine()
         var rows = MemoryRows()
@@ -43,7 +43,7 @@ import Testing
             answeredBelow: sequence > 5 ? sequence - UInt64.random(in: 0...5, using: &random) : 1, mutation: mutation)
     }
 
-    @Test func onlySessionsThatChangedAreTaken() throws {
+    @Test func onlyChangedSessionsAreReportedForStorage() throws {
         var shard = try Shard()
         let other = SessionID(node: 0, random: 3)
         try shard.send(.openSession(timeToLive: 100), sequence: 0, session: other)

@@ -27,7 +27,7 @@ import Testing
         #expect(try shard.value("a") == "52413")
     }
 
-    @Test func whatHasBeenAnsweredIsNotAppliedAgain() throws {
+    @Test func answeredCommandIsNotAppliedAgain() throws {
         var shard = try Shard()
         try shard.send(.increment("n"), sequence: 1)
         try shard.send(.increment("n"), sequence: 2, answeredBelow: 2)
@@ -67,7 +67,7 @@ import Testing
         #expect(try shard.send(.increment("n"), sequence: 1) == .failed(.noSession))
     }
 
-    @Test func aTimeToLiveBeyondTheEndOfTimeIsForEver() throws {
+    @Test func sessionWithMaximumTTLNeverExpires() throws {
         var shard = try Shard(timeToLive: .max)
         shard.stamp = .max
         #expect(try shard.send(.keepSession(), sequence: 0) == .done)
@@ -83,7 +83,7 @@ import Testing
         #expect(try shard.value("n") == "1")
     }
 
-    @Test func expiredSessionsGoWhenAnotherOpens() throws {
+    @Test func expiredSessionsAreRemovedWhenAnotherOpens() throws {
         var shard = try Shard(timeToLive: 100)
         let second = SessionID(node: 0, random: 1)
         let third = SessionID(node: 9, random: 1)
@@ -156,7 +156,7 @@ import Testing
         return shard
     }
 
-    @Test(arguments: [2, 3] as [UInt16]) func theOldestSessionOfTheNodeWithTheMostMakesWay(opener: UInt16) throws {
+    @Test(arguments: [2, 3] as [UInt16]) func fullShardEvictsOldestSessionOfTheNodeWithTheMost(opener: UInt16) throws {
         var shard = try shardAfterCrashLoop()
         #expect(try openMarked(SessionID(node: opener, random: 5000), in: &shard) == .done)
         #expect(try shard.send(.keepSession(), sequence: 2, session: SessionID(node: 2, random: 1)) == .failed(.noSession))
@@ -187,14 +187,14 @@ import Testing
         #expect(shard.table.sessions.count == 1)
     }
 
-    @Test func onlyALeaderMarksTheOpeningOfASession() throws {
+    @Test func sessionEvictionFlagIsRefusedInAClientsProposal() throws {
         var bytes = SessionCommand(session: Shard.session, sequence: 0, answeredBelow: 1, mutation: .openSession(timeToLive: 1)).bytes
         SessionCommand.allowClosingAnotherSession(in: &bytes)
         #expect(try SessionCommand(bytes: bytes).bytes == bytes)
         #expect(!SessionCommand.isReadable(bytes, atLevel: 7))
     }
 
-    @Test func theAnsweredMarkMayJumpAnywhere() throws {
+    @Test func answeredBelowMayJumpArbitrarilyFar() throws {
         var shard = try Shard()
         for sequence in 1...300 as ClosedRange<UInt64> {
             try shard.send(.increment("n"), sequence: sequence, answeredBelow: sequence > 20 ? sequence - 20 : 1)
@@ -208,7 +208,7 @@ import Testing
     }
 
     /// A new leader may recover the end of a series of commands whose beginning was lost.
-    @Test func aCommandIsNotAppliedBeforeTheOneHandedOverBeforeIt() throws {
+    @Test func commandIsNotAppliedBeforeItsPredecessor() throws {
         var shard = try Shard()
         #expect(try shard.send(.set("k", "second"), sequence: 2, previous: 1) == .failed(.outOfOrder))
         #expect(try shard.send(.set("k", "first"), sequence: 1) == .set(isApplied: true, previous: nil))

@@ -17,7 +17,7 @@ import Testing
         #expect(try shard.value("c") == nil)
     }
 
-    @Test func aCopyReplacesOnlyIfItMay() throws {
+    @Test func copyOverwritesOnlyWithReplace() throws {
         var shard = try Shard()
         func copy(_ key: String, replaces: Bool) -> Mutation {
             .write(CopyKey(key: bytes(key), destination: bytes("b"), replaces: replaces))
@@ -33,7 +33,7 @@ import Testing
         #expect(try shard.value("b") == "2")
     }
 
-    @Test func aRenamedKeyIsGoneAndItsValueIsNot() throws {
+    @Test func renameMovesTheValueAndRemovesTheOldKey() throws {
         var shard = try Shard()
         func rename(_ key: String, _ name: String, replaces: Bool) -> Mutation {
             .write(RenameKey(key: bytes(key), destination: bytes(name), replaces: replaces))

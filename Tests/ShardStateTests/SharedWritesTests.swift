@@ -45,7 +45,7 @@ private struct SharingShard {
 @Suite struct SharedWritesTests {
     private let one = Outcome.value([UInt8(ascii: "1")])
 
-    @Test func eachWriteHasTheOutcomeAndTheEffectThatItHasAlone() throws {
+    @Test func sharedWritesBehaveAsIfAppliedSeparately() throws {
         var (together, apart) = (try SharingShard(), try SharingShard())
         let alone = try Mutation.shortWrites.map { try apart.apply(.request($0)) }
         #expect(try together.apply(.shared(Mutation.shortWrites)) == .transaction(alone))
@@ -62,7 +62,7 @@ private struct SharingShard {
         #expect(try shard.read("GET b") == one)
     }
 
-    @Test(arguments: ["EXPIRE", "PERSIST"]) func newTTLsOfLongStringsTakeSteps(name: String) throws {
+    @Test(arguments: ["EXPIRE", "PERSIST"]) func ttlChangesOfLongStringsAreAppliedInSteps(name: String) throws {
         var shard = try SharingShard()
         let keys = ["a", "b", "c"]
         for key in keys { try shard.apply(.request("SET \(key) \(String(repeating: "x", count: 200_000)) EX 5")) }
@@ -79,7 +79,7 @@ private struct SharingShard {
         #expect(shard.late == [.transaction(Array(repeating: .integer(1), count: 7))])
     }
 
-    @Test(arguments: ["EXPIRE # 9", "SETBIT # 5 1"], [false, true]) func changesOfManyLongStringsTakeSteps(line: String, haveWaited: Bool)
+    @Test(arguments: ["EXPIRE # 9", "SETBIT # 5 1"], [false, true]) func changesOfManyLongStringsAreAppliedInSteps(line: String, haveWaited: Bool)
         throws
     {
         var shard = try SharingShard()
@@ -100,7 +100,7 @@ private struct SharingShard {
         #expect(shard.written == writes)
     }
 
-    @Test func manyChangesOfOneLongStringAreShort() throws {
+    @Test func manyChangesOfOneLongStringAreNotDeferred() throws {
         var shard = try SharingShard()
         try shard.apply(.request("SETRANGE k 16000000 x"))
         let writes = try (0..<100).map { Command.mutation(try .request("SETBIT k \($0) 1")) }
@@ -108,7 +108,7 @@ private struct SharingShard {
     }
 
     /// Its node sends the whole entry again, so none of its writes may have happened.
-    @Test func anEntryThatCannotWaitChangesNothing() throws {
+    @Test func sharedEntryThatCannotBeDeferredChangesNothing() throws {
         var shard = try SharingShard()
         try shard.lock("SET k 10")
         let long = Mutation.write(SetString(key: Array("k".utf8), value: Bytes(repeating: 0, count: 16 << 20)))
@@ -130,7 +130,7 @@ private struct SharingShard {
         #expect(shard.late == [.transaction([1, 11, 1, 12].map(Outcome.integer))])
     }
 
-    @Test(arguments: [CommandFailure.conflict, .undecided]) func aRefusalSparesTheWritesThatHaveHappened(failure: CommandFailure) throws {
+    @Test(arguments: [CommandFailure.conflict, .undecided]) func refusalDoesNotAffectWritesAlreadyApplied(failure: CommandFailure) throws {
         var shard = try SharingShard()
         try shard.lock("SET k 10")
         try shard.apply(.shared(["INCR a", "INCR k", "INCR a"]))
@@ -155,14 +155,14 @@ private struct SharingShard {
         #expect(shard.late.last == .transaction([.integer(1), outcome]))
     }
 
-    @Test func anUndecidedKeyFailsAtOnceAndAlone() throws {
+    @Test func undecidedKeyFailsOnlyItsOwnWriteImmediately() throws {
         var shard = try SharingShard()
         try shard.lock("SET k 10")
         try shard.apply(.twoPhase(.stall(transaction)))
         #expect(try shard.apply(.shared(["INCR k", "INCR a"])) == .transaction([.failed(.undecided), .integer(1)]))
     }
 
-    @Test func aKeyOfAnotherShardFailsAlone() throws {
+    @Test func keyOfAnotherShardFailsOnlyItsOwnWrite() throws {
         var shard = try SharingShard()
         try shard.apply(.transfer(.claim(KeyBounds(lower: [], upper: Array("m".utf8)), isAwaited: false)))
         #expect(try shard.apply(.shared(["INCR z", "INCR a"])) == .transaction([.failed(.keysElsewhere), .integer(1)]))
@@ -197,7 +197,7 @@ private struct SharingShard {
     }
 
     @Test(arguments: ["DEL a b", "SET a 1 GET", "LTRIM l 0 1", "XADD x MAXLEN 1 * f v", "LPOP l", "RENAME a b"])
-    func anEntryWithAWriteThatMayBeLongIsUnreadable(line: String) {
+    func sharedEntryWithAPotentiallyLongWriteIsRejected(line: String) {
         let command = SessionCommand(session: session, sequence: 1, answeredBelow: 0, mutation: .shared(["INCR a", line]))
         #expect(!SessionCommand.isReadable(command.bytes, atLevel: 6))
     }

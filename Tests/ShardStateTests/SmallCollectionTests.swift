@@ -39,7 +39,7 @@ import Testing
         }
     }
 
-    @Test func membersKeepTheirOrderAlsoWhereTheirHashesBeginAlike() throws {
+    @Test func insertionOrderSurvivesHashPrefixCollisions() throws {
         let groups = Dictionary(grouping: (0..<8_000).map { "m\($0)" }) { Checksum.of(bytes($0)) >> 49 }
         let pool = groups.filter { $0.value.count > 2 }.sorted { $0.key < $1.key }.prefix(15).flatMap(\.value) + names
         try #require(pool.count >= 65)
@@ -70,7 +70,7 @@ import Testing
         #expect(try read("HKEYS last") == ["z", "v", "u", "y"])
     }
 
-    @Test func integersAreSortedUntilAnotherMemberComes() throws {
+    @Test func integerSetIsSortedUntilANonIntegerIsAdded() throws {
         try run("SADD s 10 -3 9 200")
         try run("SADD t 5 9 -7")
         #expect(try read("SMEMBERS s") == ["-3", "9", "10", "200"])
@@ -82,7 +82,7 @@ import Testing
     }
 
     @Test(arguments: [("HSET", "f", 512), ("SADD", "m", 128), ("SADD", "", 512), ("ZADD", "m", 128)])
-    func aScanTakesOnePageUpToTheBound(command: String, prefix: String, bound: Int) throws {
+    func smallCollectionIsScannedInOnePageUpToItsSizeLimit(command: String, prefix: String, bound: Int) throws {
         func add(_ numbers: Range<Int>) throws {
             try run(
                 "\(command) k",
@@ -99,14 +99,14 @@ import Testing
         #expect(try row("k").order == nil)
     }
 
-    @Test func aLongValueKeepsTheOrderAndMakesAScanTakePages() throws {
+    @Test func longValueKeepsTheOrderButMakesScansPaged() throws {
         try set(names)
         try run("HSET h n7", [String(repeating: "x", count: 65)])
         #expect(try read("HKEYS h") == names)
         #expect(try read("HSCAN h 0").last == "more")
     }
 
-    @Test func anEntryOfAnEarlierLevelDoesWhatItsReleaseDid() throws {
+    @Test func entriesBelowLevelFourKeepHashOrder() throws {
         isFourthLevel = false
         let numbers = (0..<9).map { "\($0)" }
         func logged(_ line: String) throws -> [String] {
@@ -123,7 +123,7 @@ import Testing
         #expect(try logged("HSCAN h 0 NOVALUES") == byHash(names + ["new"]))
     }
 
-    @Test(arguments: [false, true]) func aShardTakesACoordinatorsOrderAtItsOwnLevel(takesOrder: Bool) throws {
+    @Test(arguments: [false, true]) func shardKeepsACoordinatorsElementOrderOnlyFromLevelFour(takesOrder: Bool) throws {
         try set(names)
         let writes = try PutRow.all(for: bytes("h"), in: StagedRows(over: table.rows), formerID: nil, events: [])
         isFourthLevel = takesOrder
@@ -131,7 +131,7 @@ import Testing
         #expect(try read("HKEYS h") == (takesOrder ? names : byHash(names)))
     }
 
-    @Test(arguments: [3, 200]) func aCoordinatorOfAnyReleaseReadsTheRow(count: Int) throws {
+    @Test(arguments: [3, 200]) func partAnswerCarriesTheOrderOutsideTheRowForOldReleases(count: Int) throws {
         try set((0..<count).map { "f\($0)" })
         var part = PartRead()
         (part.keys, part.wantsRows) = ([bytes("h")], true)
@@ -140,7 +140,7 @@ import Testing
         #expect(hash.order != nil && answer.order(at: 0) == hash.order && hash.summary.order == nil)
     }
 
-    @Test func aScriptExpectsTheOrderThatItHasSeen() throws {
+    @Test func scriptPreconditionIncludesElementOrder() throws {
         try set(names)
         let before = ExpectedRow(key: [], content: .collection(try row("h")), expiresAt: nil)
         try run("HDEL h n7")
@@ -148,7 +148,7 @@ import Testing
         #expect(try ExpectedRow(key: [], content: .collection(row("h")), expiresAt: nil) != before)
     }
 
-    @Test func anOrderMovesOnlyToAShardOfItsLevel() throws {
+    @Test func transferWithElementOrderNeedsLevelFour() throws {
         try set(names)
         let puts = try [row("h"), row("h").summary].map {
             TransferCommand.put(attempt: 1, [.collection(key: [], $0, expiresAt: nil, isNew: true)])
@@ -164,7 +164,7 @@ import Testing
         #expect(1000 - limit.workLeft < 15 * names.count, "each reading of a field costs 11")
     }
 
-    @Test(arguments: ["", "1", "0000000000", "OOOOO", String(repeating: "0", count: 100)]) func aWrongOrderLosesNoField(text: String) throws
+    @Test(arguments: ["", "1", "0000000000", "OOOOO", String(repeating: "0", count: 100)]) func corruptOrderLosesNoField(text: String) throws
     {
         try set(names)
         var (staged, hash) = (StagedRows(over: table.rows), try row("h"))
@@ -181,7 +181,7 @@ import Testing
         #expect(Collection(kind: .hash, bytes: bytes(text)) == nil)
     }
 
-    @Test func aPageOfKeysPassesTheRowsOfOtherDatabases() throws {
+    @Test func scanPageSkipsRowsOfOtherDatabases() throws {
         let other = try #require(Database(1))
         var rows = MemoryRows()
         for number in 0..<5_000 {

@@ -52,7 +52,7 @@ import Testing
     }
 
     /// The work decides where a step ends, so replicas of all releases have to count the same.
-    @Test func rowsOverLimitedRowsPassWhatTheyHaveRemoved() throws {
+    @Test func nestedStagedRowsChargeWorkForSkippingRemovedMembers() throws {
         let limit = WorkLimit(.max)
         var staged = StagedRows(over: StagedRows(over: try queue(of: 200), limit: limit))
         for _ in 0..<100 { try run("ZPOPMIN z", on: &staged) }

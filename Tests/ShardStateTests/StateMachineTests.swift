@@ -4,7 +4,7 @@ import DecreeShardState
 import Testing
 
 @Suite struct StateMachineTests {
-    @Test func setWritesAndSaysNothingOfWhatWasThere() throws {
+    @Test func setOverwritesWithoutReturningThePreviousValue() throws {
         var shard = try Shard()
         #expect(try shard.run(.set("a", "1")) == .set(isApplied: true, previous: nil))
         #expect(try shard.run(.set("a", "2")) == .set(isApplied: true, previous: nil))
@@ -30,7 +30,7 @@ import Testing
         ConditionCase(existing: "old", condition: .ifEqual(bytes("old")), isApplied: true),
         ConditionCase(existing: "other", condition: .ifEqual(bytes("old")), isApplied: false),
     ])
-    func setHeedsItsCondition(test: ConditionCase) throws {
+    func setRespectsItsCondition(test: ConditionCase) throws {
         for returnsPrevious in [false, true] {
             var shard = try Shard()
             if let existing = test.existing { try shard.run(.set("a", existing)) }
@@ -77,7 +77,7 @@ import Testing
         #expect(try shard.table.answer(.get(key: bytes("a"))) == .value(nil))
     }
 
-    @Test func getAndDeleteAnswersWhatItRemoves() throws {
+    @Test func getAndDeleteReturnsTheRemovedValue() throws {
         var shard = try Shard()
         try shard.run(.set("a", "1"))
         #expect(try shard.run(.write(GetAndDelete(key: bytes("a")))) == .value("1"))
@@ -85,7 +85,7 @@ import Testing
         #expect(shard.table.rows.count == 0)
     }
 
-    @Test func appendAnswersTheLength() throws {
+    @Test func appendReturnsTheNewLength() throws {
         var shard = try Shard()
         #expect(try shard.run(.append("a", "")) == .integer(0))
         #expect(try shard.value("a") == "")
@@ -94,7 +94,7 @@ import Testing
         #expect(try shard.value("a") == "abcde")
     }
 
-    @Test func appendStopsAtTheLargestValue() throws {
+    @Test func appendRefusesToExceedTheValueSizeLimit() throws {
         var shard = try Shard(machine: StateMachine(valueBytesMax: 5))
         #expect(try shard.run(.append("a", "abcde")) == .integer(5))
         #expect(try shard.run(.append("a", "f")) == .failed(.valueTooLarge))
@@ -103,7 +103,7 @@ import Testing
         #expect(try shard.value("b") == nil)
     }
 
-    @Test func appendStopsAtTheBoundThatCameWithIt() throws {
+    @Test func appendRefusesToExceedTheCommandsOwnLimit() throws {
         var shard = try Shard()
         try shard.run(.set("a", "1234"))
         let one = bytes("x")
@@ -117,7 +117,7 @@ import Testing
             ("0", 1), ("-1", 0), ("41", 42), ("-9223372036854775808", -9_223_372_036_854_775_807),
             ("9223372036854775806", 9_223_372_036_854_775_807),
         ] as [(String, Int64)])
-    func incrementCountsOn(value: String, sum: Int64) throws {
+    func incrementAddsOneToAnIntegerValue(value: String, sum: Int64) throws {
         var shard = try Shard()
         try shard.run(.set("a", value))
         #expect(try shard.run(.increment("a")) == .integer(sum))
@@ -135,7 +135,7 @@ import Testing
         #expect(try shard.value("a") == value)
     }
 
-    @Test func incrementStartsAtZeroAndStopsAtTheEnds() throws {
+    @Test func incrementStartsAtZeroAndRefusesOverflow() throws {
         var shard = try Shard()
         #expect(try shard.run(.increment("a", by: -5)) == .integer(-5))
         #expect(try shard.run(.increment("b", by: .max)) == .integer(.max))
@@ -145,7 +145,7 @@ import Testing
         #expect(try shard.value("b") == String(Int64.max))
     }
 
-    @Test func readsAnswerWhatIsThere() throws {
+    @Test func basicReadsReportPresentAndAbsentKeys() throws {
         var shard = try Shard()
         try shard.run(.set("a", "abc"))
         let table = shard.table

@@ -42,7 +42,7 @@ import Testing
         return (text, numbers)
     }
 
-    @Test(arguments: 1...6 as ClosedRange<UInt64>) func theSubsequenceIsThatOfRedis(seed: UInt64) throws {
+    @Test(arguments: 1...6 as ClosedRange<UInt64>) func longestCommonSubsequenceMatchesRedis(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         for _ in 0..<60 {
             let letters = UInt8.random(in: 1...8, using: &random)

@@ -15,7 +15,7 @@ import Testing
         return UInt64(slot ?? 0)
     }
 
-    @Test func commandsSeeThoseBefore() throws {
+    @Test func commandsInATransactionSeeEarlierOnes() throws {
         var shard = try Shard()
         try shard.run(.set("a", "1"))
         let outcome = try shard.run(
@@ -34,7 +34,7 @@ import Testing
         #expect(shard.table.rows.rows.count == 1)
     }
 
-    @Test func aKeyThatWasDeletedAndWrittenAgainIsANewOne() throws {
+    @Test func deletedAndRecreatedKeyGetsANewRowID() throws {
         var shard = try Shard()
         try shard.run(.set("a", "1"))
         try shard.run(exec(.mutation(.delete("a")), .mutation(.set("a", "2"))))
@@ -63,7 +63,7 @@ import Testing
         #expect(try shard.value("b") == nil)
     }
 
-    @Test func allKeysCanBeDeletedInBetween() throws {
+    @Test func flushInsideATransactionIsVisibleToLaterCommands() throws {
         var shard = try Shard()
         try shard.run(.set("a", "1"))
         try shard.run(.set("b", "1"))

@@ -83,19 +83,19 @@ import Testing
     }
 
     /// Replicas of release 0.2.0 can't apply these commands.
-    @Test func whatIsNewNeedsTheThirdLevel() {
+    @Test func newTransferCommandsNeedLevelThree() {
         let new: [TransferCommand] = [.claim(.all, isAwaited: false), .put(attempt: 1, []), .libraries(attempt: 1, .load([], .flush))]
         #expect(new.allSatisfy { Mutation.transfer($0).neededLevel == 3 })
         #expect(Mutation.transfer(.put(attempt: 1, [], ignoresExpiry: false)).neededLevel == 2)
     }
 
     /// A split would delete its rows.
-    @Test mutating func aShardWithKeysDoesNotAwaitAny() throws {
+    @Test mutating func nonEmptyShardIgnoresAClaimToAwaitKeys() throws {
         try source.run(.transfer(.claim(Self.moved, isAwaited: true)))
         #expect(try source.run(.transfer(.prepare(attempt: 9, Self.moved))) == .failed(.shardNotEmpty))
     }
 
-    @Test func whatIsLeftOfARangeHasExactlyTheOtherKeys() {
+    @Test func rangeSubtractionLeavesExactlyTheOtherKeys() {
         let ends: [[UInt8]] = [[], [1], [2], [3]]
         let ranges = ends.flatMap { lower in (ends.filter(lower.precedes) + [nil]).map { KeyBounds(lower: lower, upper: $0) } }
         for (one, other) in ranges.flatMap({ one in ranges.map { (one, $0) } }) {
@@ -123,7 +123,7 @@ import Testing
     }
 
     /// The leader may crash after it has opened the other shard, before anybody else knows.
-    @Test mutating func aShardThatServesItsKeysKeepsThem() throws {
+    @Test mutating func newAttemptDoesNotResetAShardThatAlreadyOpened() throws {
         let first = try begin()
         try target.run(.transfer(.prepare(attempt: first, Self.moved)))
         _ = try copy("m1", "m2", attempt: first)
@@ -135,7 +135,7 @@ import Testing
         #expect(try target.value("m1") == "new")
     }
 
-    @Test mutating func keysDoNotMoveOverOthers() throws {
+    @Test mutating func transferIntoANonEmptyShardIsRefused() throws {
         try target.run(.set("m1", "of its own"))
         #expect(try target.run(.transfer(.prepare(attempt: 9, Self.moved))) == .failed(.shardNotEmpty))
         #expect(try target.value("m1") == "of its own")
@@ -158,7 +158,7 @@ import Testing
     }
 
     /// Elements arrive in chunks, and change meanwhile. The collection's row summarizes the elements that the shard has.
-    @Test mutating func aCollectionComesInPieces() throws {
+    @Test mutating func collectionIsTransferredInChunks() throws {
         try source.run(.request("SADD m3 x y z"))
         let attempt = try begin()
         try target.run(.transfer(.prepare(attempt: attempt, Self.moved)))
@@ -223,14 +223,14 @@ import Testing
         #expect(rows.listedKeyCount == 0)
     }
 
-    @Test(arguments: [nil, Database.first]) mutating func keysCountAfterAFlushThatHasDeletedTheMovedRows(database: Database?) throws {
+    @Test(arguments: [nil, Database.first]) mutating func keyCountIsCorrectAfterAFlushDeletesMovedRows(database: Database?) throws {
         try moveAndBeginToDelete()
         try source.run(.write(Flush(database: database)))
         try source.run(.set("b", ""))
         #expect(try source.table.answer(.count) == .integer(1))
     }
 
-    @Test mutating func aScanMeetsKeysUntilTheOtherShardShowsThem() throws {
+    @Test mutating func sourceScanListsMovedKeysUntilTheReceiverOpens() throws {
         let attempt = try begin()
         try target.run(.transfer(.prepare(attempt: attempt, Self.moved)))
         _ = try copy("m1", "m2", attempt: attempt)

@@ -53,7 +53,7 @@ private func command(_ line: String) throws -> Command { try Command(request: li
 private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
 
 @Suite struct TwoPhaseTests {
-    @Test func aPrepareFixesResultsAndTheCommitWritesThem() throws {
+    @Test func prepareComputesResultsAndCommitAppliesThem() throws {
         var shard = try Participant()
         #expect(try shard.prepare(1, "INCR n", "GET n") == .prepared(slot: 2, outcomes: [.integer(1), value("1")]))
         #expect(try shard.send("GET n") == .failed(.locked))
@@ -73,7 +73,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         return shard
     }
 
-    @Test(arguments: [2000, 4000], [EntryRules.fifth, .seventh]) func aPartThatCannotTakeStepsIsBounded(count: Int, rules: EntryRules)
+    @Test(arguments: [2000, 4000], [EntryRules.fifth, .seventh]) func unsplittablePrepareHasAWorkLimitFromLevelSeven(count: Int, rules: EntryRules)
         throws
     {
         var shard = try shardWithList(of: count, rules: rules)
@@ -82,7 +82,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(try shard.send("GET k") == (isRefused ? .value(nil) : .failed(.locked)))
     }
 
-    @Test(arguments: [2000, 4000]) func aLongTransactionThatHasWaitedIsBounded(count: Int) throws {
+    @Test(arguments: [2000, 4000]) func deferredLongTransactionHasAWorkLimit(count: Int) throws {
         var shard = try shardWithList(of: count, rules: .seventh)
         try shard.prepare(1, "SET k 1")
         let long = Transaction(conditions: [], commands: try ["INCR k", "LPOS list none"].map(command))
@@ -93,7 +93,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(try shard.send("GET k") == value(count > 3200 ? "1" : "2"))
     }
 
-    @Test func aCancelRefusesOnlyWhatWaitsForLocks() throws {
+    @Test func cancelRefusesOnlyCommandsThatWaitForLocks() throws {
         var shard = try Participant()
         try shard.prepare(1, "SET k 1")
         try shard.send("APPEND k a")
@@ -108,7 +108,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(shard.refusedSlots == [3])
     }
 
-    @Test(arguments: [true, false]) func anExpiredKeyThatStaysLockedHoldsUpNoOther(skipsUsed: Bool) throws {
+    @Test(arguments: [true, false]) func lockedExpiredKeyDoesNotBlockRemovalOfOthers(skipsUsed: Bool) throws {
         var shard = try Participant()
         try shard.send("MSETEX 2 stuck 1 brief 1 PX 100")
         try shard.prepare(1, "INCR stuck")
@@ -120,7 +120,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(try shard.send("GET brief") == (skipsUsed ? .value(nil) : .failed(.locked)))
     }
 
-    @Test func onlyThePrepareThatMayWaitDoesSo() throws {
+    @Test func conflictingPrepareWaitsOnlyIfMayWaitIsSet() throws {
         var shard = try Participant()
         try shard.prepare(1, "SET k 1")
         #expect(try shard.prepare(2, "SET k 2") == .conflict)
@@ -129,7 +129,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(shard.late.map(Vote.init) == [.prepared(slot: 5, outcomes: [.value(nil)])])
     }
 
-    @Test func aPreparePassesTheCommandsThatWaitForItsLocksAndTheySeeItsTime() throws {
+    @Test func prepareOvertakesCommandsWaitingForItsLockAndAdvancesTime() throws {
         var shard = try Participant()
         try shard.send("SET k 1 PX 100")
         try shard.apply(.twoPhase(.lock(id(1), ReadWriteSet([Array("k".utf8)], isExclusive: true), milliseconds: 1000)))
@@ -189,7 +189,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(shard.late.last.map(Vote.init) == .prepared(slot: 10, outcomes: [value("1")]))
     }
 
-    @Test func requestsStayQueuedWhileALongCommandKeepsTheMovingKeys() throws {
+    @Test func queuedPreparesStayWhileALongCommandBlocksHandover() throws {
         var shard = try Participant()
         try shard.apply(.transfer(.begin(receiver: 2, KeyBounds(lower: Array("m".utf8), upper: nil))))
         try shard.send("MSET u 1 v 1 w 1 x 1 y 1 z 1")
@@ -200,7 +200,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(shard.late.isEmpty)
     }
 
-    @Test func aLongPartTakesStepsAndItsCommitBringsTheResults() throws {
+    @Test func longPrepareRunsInStepsAndReturnsResultsAtCommit() throws {
         var shard = try Participant()
         try shard.send("MSET a 1 b 1 c 1 d 1 e 1 f 1")
         shard.workMax = 10
@@ -210,7 +210,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(shard.late == [.transaction([.integer(6)])])
     }
 
-    @Test func aKeyThatHasComeAndGoneHasNoStamp() throws {
+    @Test func keyCreatedAndDeletedSinceAReadHasNoStamp() throws {
         var (shard, read) = (try Participant(), PartRead())
         read.keys = [Array("k".utf8)]
         read.since = PartAnswer(try shard.table.answer(.part(read)), to: read)?.moment
@@ -221,7 +221,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
     }
 
     @Test(arguments: [(1, 9, 5, true), (1, 3, 3, false), (50_000, 9, 2, false)])
-    func aPageEndsAtItsCountOrItsBytes(length: Int, countMax: Int, count: Int, isWhole: Bool) throws {
+    func elementPageEndsAtItsCountOrByteLimit(length: Int, countMax: Int, count: Int, isWhole: Bool) throws {
         var (shard, read) = (try Participant(), PartRead())
         for _ in 0..<5 { try shard.send("RPUSH k " + String(repeating: "x", count: length)) }
         let list = try #require(try shard.table.rows.collection(of: Array("k".utf8)))
@@ -232,7 +232,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(page.values == first && page.isWhole == isWhole)
     }
 
-    @Test func partsSurviveTheirByteForm() throws {
+    @Test func transactionRecordsRoundTripThroughTheirEncoding() throws {
         var shard = try Participant()
         try shard.prepare(1, "SET k 1", "GET j")
         try shard.prepare(2, "SET i 1")

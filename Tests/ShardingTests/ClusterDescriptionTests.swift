@@ -27,26 +27,26 @@ import Testing
         #expect(cluster.ordinal(owning: [0xFF, 1]).map { cluster.shards[$0].name } == "s5")
     }
 
-    @Test func anUnownedKeyIsToldWhichShardsThereAre() throws {
+    @Test func errorForAnUnownedKeyListsTheShards() throws {
         let cluster = try cluster([("shard2", "b*"), ("shard1", "a*")])
         #expect(cluster.textForUnowned(Array("foo".utf8)) == "no shard owns 'foo': shard1 a*, shard2 b*")
         #expect(cluster.textForUnowned([0x0D, 0x0A, 0x61, 0xFF]) == #"no shard owns '\x0d\x0aa\xff': shard1 a*, shard2 b*"#)
     }
 
-    @Test func aMessageAboutAKeyIsBounded() throws {
+    @Test func errorForAnUnownedKeyHasABoundedLength() throws {
         let many = (0..<200).map { (name: "s\($0)", keys: "k\($0 + 1000)*") }
         let text = try cluster(many).textForUnowned([UInt8](repeating: 0, count: 4096))
         #expect(text.utf8.count < 700)
         #expect(text.hasSuffix(", and 184 more"))
     }
 
-    @Test func aKeyOfTwoShardsIsRefused() throws {
+    @Test func overlappingRangesAreRefused() throws {
         let problem = ClusterProblem(
             field: "shards.shard2.keys", text: "'ab*' overlaps 'a*' of shard1; a key may belong to one shard only")
         #expect(throws: problem) { try cluster([("shard2", "ab*"), ("shard1", "a*")]).validate() }
     }
 
-    @Test func twoNamesForOneNumberAreRefused() throws {
+    @Test func shardNamesWithTheSameIDAreRefused() throws {
         let shards = ["one", "other"].enumerated().map { place, name in
             ShardDescription(
                 id: ShardID(rawValue: 7), name: name, keys: KeyRange(lower: [UInt8(place)], upper: [UInt8(place) + 1], text: name),
@@ -79,7 +79,7 @@ import Testing
         #expect(try original([("one", "a..am", nil), ("half", "an..b", "one"), ("two", "b*", nil)]) != before)
     }
 
-    @Test func aShardsNumberNeverChanges() {
+    @Test func shardIDOfANameIsStable() {
         #expect(ShardID(name: "shard1") == ShardID(rawValue: 2_810_770_294))
         #expect(ShardID(name: "shard2") != ShardID(name: "shard1"))
     }
@@ -90,14 +90,14 @@ import Testing
     }
 
     @Test(arguments: [("127.0.0.1:7001", "127.0.0.1", 7001), ("[::1]:80", "::1", 80), ("db.example.org:65535", "db.example.org", 65535)])
-    func anAddressIsAHostAndAPort(text: String, host: String, port: Int) throws {
+    func addressParsesIntoHostAndPort(text: String, host: String, port: Int) throws {
         let address = try Address(text: text)
         #expect(address == Address(host: host, port: port))
         #expect(address.description == text)
     }
 
     @Test(arguments: ["", "7001", ":7001", "a:0", "a:65536", "a:-1", "a:+1", "a:x", "::1:80", "a b:1", "[]:1", "a:"])
-    func whatIsNoAddressIsRefused(text: String) {
+    func invalidAddressIsRefused(text: String) {
         #expect(throws: Address.Problem.self) { try Address(text: text) }
     }
 }

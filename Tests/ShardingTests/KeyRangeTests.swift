@@ -17,7 +17,7 @@ import Testing
         #expect(range.text == text)
     }
 
-    @Test func aPrefixThatEndsInTheLargestByteEndsBehindAllItsKeys() throws {
+    @Test func prefixEndingIn0xFFCoversAllItsKeys() throws {
         let range = try KeyRange(text: #"a\xff\xFF*"#)
         #expect(range.lower == [0x61, 0xFF, 0xFF])
         #expect(range.upper == [0x62])
@@ -26,7 +26,7 @@ import Testing
         #expect(!range.contains([0x62]))
     }
 
-    @Test func aPrefixOfLargestBytesOnlyHasNoUpperBound() throws {
+    @Test func prefixOfOnly0xFFBytesHasNoUpperBound() throws {
         let range = try KeyRange(text: #"\xff*"#)
         #expect(range.upper == nil)
         #expect(range.contains([0xFF, 0xFF, 0xFF]))
@@ -34,7 +34,7 @@ import Testing
         #expect(KeyRange.successor(ofPrefix: []) == nil)
     }
 
-    @Test func bytesWithAMeaningAreWrittenInHexadecimal() throws {
+    @Test func specialCharactersCanBeEscapedInHexadecimal() throws {
         #expect(try KeyRange(text: #"\x2a*"#).lower == Array("*".utf8))
         #expect(try KeyRange(text: #"a\x2e..b"#).lower == Array("a.".utf8))
         #expect(try KeyRange(text: #"a\x5c*"#).lower == Array(#"a\"#.utf8))
@@ -55,7 +55,7 @@ import Testing
         (#"\x+1*"#, .badEscape(#"\x+1*"#)),
         (#"\x-0*"#, .badEscape(#"\x-0*"#)),
     ])
-    func whatIsNoRangeIsRefused(text: String, problem: KeyRange.Problem) {
+    func invalidRangeIsRefused(text: String, problem: KeyRange.Problem) {
         #expect(throws: problem) { try KeyRange(text: text) }
     }
 

@@ -30,7 +30,7 @@ struct CallSweepTests {
     }
 
     /// The error may also come after SQLite has returned its answer, while the statement ends.
-    @Test func anInputOutputErrorEndsTheProcessWithALineAndLosesNothing() {
+    @Test func ioErrorEndsProcessWithMessageAndLosesNothing() {
         for outcome in outcomes(.error, .service, step: 42) {
             #expect(outcome.result.violations.isEmpty, "\(outcome.options.replayCommand)")
             #expect(outcome.hasEnded, "\(outcome.call.action) of \(outcome.call.path) fails, and the process goes on")
@@ -38,7 +38,7 @@ struct CallSweepTests {
     }
 
     @Test(arguments: [PlannedFault.Kind.powerLoss, .full])
-    func aLossOfPowerAndAFullDiskLoseNothing(kind: PlannedFault.Kind) {
+    func powerLossOrFullDiskLosesNothing(kind: PlannedFault.Kind) {
         for outcome in outcomes(kind, .service, step: 76) {
             #expect(outcome.result.violations.isEmpty, "\(outcome.options.replayCommand)")
         }
@@ -46,7 +46,7 @@ struct CallSweepTests {
 
     /// Covers every disk call from the first received chunk to the last step of the installation, including calls for other files.
     @Test(arguments: [PlannedFault.Kind.powerLoss, .error])
-    func aSnapshotThatIsReceivedAndInstalledBearsAFaultAtEachCall(kind: PlannedFault.Kind) {
+    func snapshotReceiveAndInstallSurviveDiskFaults(kind: PlannedFault.Kind) {
         // With some seeds, the node catches up from its peers' logs, and needs no snapshot.
         var sweep = CallSweep(kind: kind, scenario: .laggard, node: 3, seed: 1)
         var calls = sweep.calls().span(of: "snapshots/")

@@ -5,7 +5,7 @@ import Testing
 @Suite("Early learning and read leases")
 struct DistanceTests {
     @Test(arguments: [ReadMode.lease, .everywhere], [false, true])
-    func followersLearnEarlyAndReadOnlyWithTheSetting(reads: ReadMode, isWholeNode: Bool) {
+    func followersLearnEarlyButServeReadsOnlyWithReadLeases(reads: ReadMode, isWholeNode: Bool) {
         var options = SimulationOptions(seed: 2, profile: .wan, nodeCount: 3, shardCount: 1)
         options.reads = reads
         options.isWholeNode = isWholeNode
@@ -18,7 +18,7 @@ struct DistanceTests {
     }
 
     /// The seed decides whether the holder dies, is cut off, or gets no entries.
-    @Test(arguments: [9, 4, 8] as [UInt64]) func aFailingHolderPausesWritesOnce(seed: UInt64) {
+    @Test(arguments: [9, 4, 8] as [UInt64]) func readLeaseholderFailurePausesWritesAtMostOnce(seed: UInt64) {
         let options = SimulationOptions(seed: seed, profile: .wan, scenario: .failingHolder)
         #expect(expectKept(options).statistics.holderReads > 0)
     }

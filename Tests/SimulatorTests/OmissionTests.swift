@@ -14,7 +14,7 @@ private func strikes(_ options: SimulationOptions) -> [Int: String] {
 
 @Suite("Runs that leave something out")
 struct OmissionTests {
-    @Test func theOtherStrikesStayWhatTheyWere() throws {
+    @Test func omittingFaultsLeavesOtherFaultsUnchanged() throws {
         var options = SimulationOptions(seed: 9, profile: .chaos, nodeCount: 3, shardCount: 1)
         options.omissions.loadMilliseconds = 3_000
         let all = strikes(options)
@@ -28,7 +28,7 @@ struct OmissionTests {
         #expect(strikes(options) == all.filter { $0.value != fault })
     }
 
-    @Test func withoutLoadNothingIsAskedBeforeAllIsWell() {
+    @Test func omittingAllCommandsLeavesOnlyFinalLivenessRequests() {
         var options = SimulationOptions(seed: 9, profile: .lan, nodeCount: 3, shardCount: 1)
         let all = simulate(options).statistics
         options.omissions.commands = SimulationOmissions.commandNames
@@ -40,7 +40,7 @@ struct OmissionTests {
         #expect(all.commandsAcknowledged > 50 && least.faults.isEmpty)
     }
 
-    @Test func theCommandThatRunsItAgainNamesEverythingLeftOut() {
+    @Test func replayCommandListsAllOmissions() {
         var options = SimulationOptions(seed: 7, profile: .disk, nodeCount: 5, shardCount: 2)
         options.omissions.faults = ["disk full", "process killed"]
         options.omissions.onlyStrikes = [3, 8]

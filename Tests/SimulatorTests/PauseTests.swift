@@ -12,13 +12,13 @@ import Testing
     }
 
     /// Shows the limit of leases. If this test found no stale read, the test below would prove nothing.
-    @Test func aReadUnderALeaseMayBeStaleAfterAPauseThatNoClockCounts() {
+    @Test func leaseReadMayBeStaleAfterPauseThatStopsAllClocks() {
         let violations = violations(.pause)
         #expect(!violations.isEmpty && violations.allSatisfy { $0.hasPrefix("linearizability") }, "\(violations)")
     }
 
     @Test(arguments: [Scenario.pauseOfQuorumReads, .correctedPause])
-    func noReadIsStaleWhereAQuorumIsAskedOrTheWallClockTells(scenario: Scenario) {
+    func noStaleReadAfterPauseWithQuorumReadsOrCorrectedClock(scenario: Scenario) {
         #expect(violations(scenario) == [])
     }
 }

@@ -12,7 +12,7 @@ import Testing
 
     @Test func pipelinesAreServedAtEveryNode() { expectProgress(.pipelines, seed: 4) }
 
-    @Test func aGreedyClientHoldsUpNoOther() { expectProgress(.fairness, seed: 7) }
+    @Test func greedyClientDoesNotStarveOthers() { expectProgress(.fairness, seed: 7) }
 
-    @Test func aLostShardHoldsUpOnlyItsOwnClients() { expectProgress(.lostShard, seed: 5) }
+    @Test func shardWithoutQuorumBlocksOnlyItsOwnClients() { expectProgress(.lostShard, seed: 5) }
 }

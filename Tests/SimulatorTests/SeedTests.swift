@@ -6,17 +6,17 @@ import Testing
 struct SeedTests {
     /// A seed gives a different run as soon as any code draws one more random number. So no seed here is a regression test for a specific
     /// bug.
-    @Test(arguments: Profile.allCases) func everyPromiseIsKept(profile: Profile) {
+    @Test(arguments: Profile.allCases) func invariantsHoldInEachProfile(profile: Profile) {
         expectKept(SimulationOptions(seed: 2, profile: profile))
     }
 
-    @Test func fiveNodesWithFourShardsKeepTheirPromises() {
+    @Test func invariantsHoldWithFiveNodesAndFourShards() {
         expectKept(SimulationOptions(seed: 4, profile: .chaos, nodeCount: 5, shardCount: 4))
     }
 
     /// Shards get their keys from another one under load and faults.
     @Test(arguments: [(Profile.wan, 25), (.disk, 50)] as [(Profile, UInt64)])
-    func keysMoveAndKeepEveryPromise(profile: Profile, seed: UInt64) {
+    func invariantsHoldWhileKeysMove(profile: Profile, seed: UInt64) {
         let options = SimulationOptions(seed: seed, profile: profile, shardCount: 3)
         let first = expectKept(options)
         #expect(first.statistics.faults["keys moved"] == 2)
@@ -28,13 +28,13 @@ struct SeedTests {
         #expect(statistics.faults["refused for a stale map", default: 0] > 0)
     }
 
-    @Test func furtherSeedsKeepEveryPromise() {
+    @Test func invariantsHoldForTestSeeds() {
         for (seed, profile) in zip(TestSeeds.first..., Profile.allCases) { expectKept(SimulationOptions(seed: seed, profile: profile)) }
     }
 
     /// Keeping a transcript must not change the run. Otherwise a failure would print a different run from the one that failed.
     @Test(arguments: [Profile.wan, .disk])
-    func oneSeedIsOneRun(profile: Profile) {
+    func sameSeedGivesSameRun(profile: Profile) {
         var options = SimulationOptions(seed: 2, profile: profile)
         let first = simulate(options)
         options.keepsTranscript = true
@@ -45,12 +45,12 @@ struct SeedTests {
     }
 
     /// The seed decides whether the others are up, one of them is down, or all restart.
-    @Test(arguments: 1...4 as ClosedRange<UInt64>) func aDirectoryThatWasPutBackIsNoticedAndLosesNothing(seed: UInt64) {
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func rolledBackDirectoryIsDetectedAndLosesNothing(seed: UInt64) {
         let options = SimulationOptions(seed: seed, profile: .lan, scenario: .olderCopy)
         #expect(expectKept(options).statistics.faults["older copy noticed"] == 1)
     }
 
-    @Test func aGroupReplacesALostDirectoryByItself() {
+    @Test func groupReplacesLostReplicaAutomatically() {
         var statistics = SimulationStatistics()
         for seed in UInt64(90_002)...90_005 {
             let options = SimulationOptions(seed: seed, profile: .lan, scenario: .olderCopy)
@@ -61,7 +61,7 @@ struct SeedTests {
     }
 
     /// Logs are compacted, so that nodes which were away need snapshots. Lost directories are replaced, and lost tables are rebuilt.
-    @Test func whatAFilesWholeLifeIsMadeOfHappens() {
+    @Test func diskProfileCoversSnapshotsReplacementsAndRepairs() {
         var statistics = SimulationStatistics()
         for seed in [UInt64(39), 48] { statistics.add(simulate(SimulationOptions(seed: seed, profile: .disk)).statistics) }
         for name in ["snapshot installed", "replacement begun", "storage repairs itself"] {
@@ -69,7 +69,7 @@ struct SeedTests {
         }
     }
 
-    @Test func runsAreBusy() {
+    @Test func chaosRunHasEnoughCommandsFaultsAndElections() {
         let statistics = simulate(SimulationOptions(seed: 3, profile: .chaos)).statistics
         #expect(statistics.commandsAcknowledged > 50)
         #expect(statistics.localReads > 10)

@@ -2,7 +2,7 @@ import DecreeSimulator
 import Testing
 
 @Suite struct SettlingLeadershipTests {
-    @Test func removedCandidatesLeaveTheirPlaces() {
+    @Test func removedCandidatesReleaseTheirElectionPermits() {
         #expect(expectKept(SimulationOptions(seed: 1, profile: .lan, scenario: .removedShard)).statistics.faults["shards removed"] == 1)
     }
 

@@ -31,19 +31,19 @@ struct WholeNodeTests {
     }
 
     /// The seed removes a shard's source, and the shard through which its first keys left it.
-    @Test func backupsGoOnAfterRemovals() {
+    @Test func backupsSucceedAfterShardRemovals() {
         let options = wholeNodes(seed: 31_845, profile: .lan)
         let result = expectKept(options)
         #expect(result.statistics.faults["backup under load", default: 0] >= 3)
     }
 
     /// A new leader applies the steps of the former one, while a script waits at the head of its queue.
-    @Test func stepsDoNotPileUpBehindAScript() {
+    @Test func longCommandStepsDoNotPileUpBehindScript() {
         let options = wholeNodes(seed: 20_012, profile: .lan)
         expectKept(options)
     }
 
-    @Test func pipelinesAcrossShardsKeepTheirOrderWithinEach() {
+    @Test func pipelinesAcrossShardsKeepTheirOrderWithinEachShard() {
         var options = wholeNodes(seed: 70_000, profile: .wan)
         options.shardCount = 2
         options.omissions.loadMilliseconds = 4_000
@@ -61,7 +61,7 @@ struct WholeNodeTests {
         #expect(expectKept(options).statistics.faults["pipeline during a move", default: 0] > 0)
     }
 
-    @Test func writesThatShareEntriesMeetLocksAndSplits() {
+    @Test func writesSharingAnEntryStayCorrectUnderLocksAndSplits() {
         var options = wholeNodes(seed: 300_000, profile: .wan)
         options.nodeCount = 3
         options.shardCount = 2
@@ -80,7 +80,7 @@ struct WholeNodeTests {
         #expect(expectKept(options).statistics.commands["EVAL", default: 0] > 10)
     }
 
-    @Test(arguments: [400_001, 400_003] as [UInt64]) func aLostShardAnswersForNoKeyThatItHasGivenAway(seed: UInt64) {
+    @Test(arguments: [400_001, 400_003] as [UInt64]) func lostShardDoesNotServeKeysThatMovedAway(seed: UInt64) {
         var options = wholeNodes(seed: seed, profile: .lan)
         options.shardCount = 3
         options.omissions.loadMilliseconds = 500
@@ -100,7 +100,7 @@ struct WholeNodeTests {
     }
 
     /// Scripts, clients and the gateway's timers all run from the seed.
-    @Test func oneSeedIsOneRun() {
+    @Test func sameSeedGivesSameWholeNodeRun() {
         var options = wholeNodes(seed: 5, profile: .wan)
         options.omissions.loadMilliseconds = 2_000
         let first = simulate(options)

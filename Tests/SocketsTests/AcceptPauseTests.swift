@@ -11,7 +11,7 @@ import Testing
         channel.options.first { $0.option is ChannelOptions.Types.AutoReadOption }?.value as? Bool ?? true
     }
 
-    @Test func whatCannotBeAcceptedIsTriedAgainLaterAndSaidOnce() throws {
+    @Test func failedAcceptIsRetriedAfterAPauseAndLoggedOnce() throws {
         var lines: [String] = []
         try channel.pipeline.syncOperations.addHandler(AcceptPause { lines.append($0) })
         for _ in 0..<3 {

@@ -15,7 +15,7 @@ import Testing
         }.get()
     }
 
-    @Test func aNameIsListenedAtWithAllItsAddresses() async throws {
+    @Test func listenerOnAHostNameAcceptsOnItsIPv4Address() async throws {
         let channels = try await listen("localhost", 0)
         let port = try #require(channels.first { $0.localAddress?.protocol == .inet }?.localAddress?.port)
         let client = try await ClientBootstrap(group: eventLoop).connect(host: "127.0.0.1", port: port).get()
@@ -23,12 +23,12 @@ import Testing
         for channel in channels { try await channel.close() }
     }
 
-    @Test func anAddressOfAnotherMachineIsNamedAsSuch() async throws {
+    @Test func errorExplainsThatAnAddressIsNotLocal() async throws {
         let error = await #expect(throws: IOError.self) { try await listen("203.0.113.5", 7001) }
         #expect(error.map { Listening.reason($0) }?.contains("this machine does not have that address") == true)
     }
 
-    @Test func aPortInUseIsRefusedThoughAnotherAddressHasIt() async throws {
+    @Test func listenFailsIfThePortIsInUseOnOneOfANamesAddresses() async throws {
         let other = try await listen("127.0.0.1", 0)
         let port = try #require(other.first?.localAddress?.port)
         let error = await #expect(throws: IOError.self) { try await listen("localhost", port) }

@@ -24,7 +24,7 @@ import Testing
         return recorder.seen.answers.last
     }
 
-    @Test func versionsAreWrittenAndRemovedWithTheRows() throws {
+    @Test func watchVersionsOfAbsentKeysArePersistedAndRemoved() throws {
         let version: Int64 = 1 << 62 | 2
         #expect(try run([opening, entry(2, .watchAbsent(keys: [bytes("kept"), bytes("written")]))]) == .integers([version, version]))
         #expect(try run([]) == .integers([version, version]))
@@ -33,13 +33,13 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT count(*) FROM absent_keys") == "1")
     }
 
-    @Test func aTableWithAChangedVersionIsMadeAgain() throws {
+    @Test func tableWithACorruptWatchVersionIsRebuilt() throws {
         let before = try run([opening, entry(2, .watchAbsent(keys: [bytes("kept")]))])
         _ = try shell(replicas.tablePath(), "UPDATE absent_keys SET version = version + 1")
         #expect(try run([]) == before)
     }
 
-    @Test func theLogsViewShowsTheWritesBehindAScriptsPreconditions() throws {
+    @Test func logViewShowsTheWritesOfAScriptWithPreconditions() throws {
         let write = Mutation.write(SetString(key: bytes("a"), value: bytes("1")))
         let effects = Transaction(conditions: [], commands: [.mutation(write)], reply: []).with(preconditions: Preconditions(time: 1))
         _ = try run([opening, entry(2, .watchAbsent(keys: [bytes("kept")])), entry(3, .transaction(effects))])

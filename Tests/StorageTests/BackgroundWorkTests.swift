@@ -13,7 +13,7 @@ import Testing
     private func pairs(_ count: Int, _ prefix: String) -> String { (0..<count).map { "\(prefix)\($0) v" }.joined(separator: " ") }
 
     /// The leader gets at least these searches, however distant the quorum is.
-    @Test(arguments: [false, true]) func writesPayForTheirExpiry(hasFields: Bool) throws {
+    @Test(arguments: [false, true]) func expiryRemovalKeepsPaceWithTTLWrites(hasFields: Bool) throws {
         let table = try DrivenTable()
         table.replica.table.findExpiredKeys(at: table.time, includingReported: true)
         for round in 0..<8 {
@@ -29,7 +29,7 @@ import Testing
     }
 
     /// Otherwise keys that expire together would stop the shard for as long as it took to write them.
-    @Test func writesOweNothingWithoutABacklog() throws {
+    @Test func expirySearchIsLimitedToOneEntryWithoutABacklog() throws {
         let table = try DrivenTable()
         table.replica.table.findExpiredKeys(at: table.time, includingReported: true)
         table.write("MSETEX 400 \(pairs(400, "k")) PX 5")
@@ -38,7 +38,7 @@ import Testing
     }
 
     /// Each report of the key becomes an entry, and all of them enter the log ahead of the clients' writes.
-    @Test func aKeyThatWasSkippedOftenIsRememberedOnce() throws {
+    @Test func repeatedlySkippedExpiredKeyIsRememberedOnce() throws {
         let table = try DrivenTable()
         table.replica.table.findExpiredKeys(at: table.time, includingReported: true)
         table.write("HSET h \(pairs(100, "f"))")
@@ -91,7 +91,7 @@ import Testing
         #expect([table.read(.count), table.read("HLEN h"), table.read("GET k96")] == [.integer(2), .integer(1), .value(bytes("1"))])
     }
 
-    @Test(arguments: [(100, true), (2000, false)]) func aShortPauseWritesOnlyASmallBatch(count: UInt64, isWritten: Bool) throws {
+    @Test(arguments: [(100, true), (2000, false)]) func shortWritePauseFlushesOnlyASmallBatch(count: UInt64, isWritten: Bool) throws {
         var replicas = Replicas()
         replicas.limits.writePauseChecksPerBatchDelay = 5
         let replica = try replicas.open()
@@ -108,7 +108,7 @@ import Testing
     }
 
     /// The first node would write after 50 commands each time.
-    @Test func eachLastingLoadHasOneShorterBatchAtOtherNodes() throws {
+    @Test func sustainedLoadGetsOneShorterBatchToStaggerNodes() throws {
         var replicas = Replicas(owner: Replicas.owner(node: "dc3", id: 3))
         replicas.limits.entriesPerBatchMax = 50
         let replica = try replicas.open()
@@ -124,7 +124,7 @@ import Testing
         replica.close()
     }
 
-    @Test(arguments: [(1, 50), (2, 42), (3, 34)]) func aSteadyLoadsFirstBatchComesAtAnotherTimeOnEachNode(node: UInt16, intervals: UInt64)
+    @Test(arguments: [(1, 50), (2, 42), (3, 34)]) func firstBatchOfASteadyLoadIsStaggeredAcrossNodes(node: UInt16, intervals: UInt64)
         throws
     {
         let replicas = Replicas(owner: Replicas.owner(node: "dc\(node)", id: node))
@@ -152,7 +152,7 @@ import Testing
         replica.close()
     }
 
-    @Test func aWaitingSharedEntryShowsWhichWritesHaveFailed() throws {
+    @Test func deferredSharedEntryRecordsItsFailedWrites() throws {
         let table = try DrivenTable()
         table.write("SET owner first")
         table.workMax = 50
@@ -175,7 +175,7 @@ import Testing
         #expect(try StoredTable(path: replicas.tablePath()).refusedCommands().refusalsUnknownUpTo == Slot(2))
     }
 
-    @Test func aRepeatedSettlingReportsTheWritesThatItCancels() throws {
+    @Test func replayedSettlementReportsTheWritesItCancels() throws {
         let table = try DrivenTable()
         let part = Transaction(conditions: [], commands: [.mutation(.request("SET locked 1"))])
         let id = TransactionID(number: 1, coordinator: 7)
@@ -201,7 +201,7 @@ import Testing
         replica.close()
     }
 
-    @Test(arguments: [(0, 1), (3, 4), (1000, 600)]) func freeMemoryWaitsForALull(busySeconds: Int, waitedSeconds: Int) {
+    @Test(arguments: [(0, 1), (3, 4), (1000, 600)]) func releaseOfFreeMemoryWaitsForALullOfLimitedLength(busySeconds: Int, waitedSeconds: Int) {
         var lull: Lull? = Lull(cpuTime: .zero)
         var seconds = 0
         while let waiting = lull {

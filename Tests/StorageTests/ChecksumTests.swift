@@ -29,7 +29,7 @@ import Testing
     @Test(arguments: [
         "value = x'00'", "created_slot = 9", "modified_slot = 9", "checksum = checksum + 1", "key = CAST('key3x' AS BLOB), id = 100",
     ])
-    func aChangedRowIsNoAnswer(assignment: String) throws {
+    func corruptRowIsReportedAndNeverReturned(assignment: String) throws {
         let replica = try changed(by: "UPDATE key_values SET \(assignment) WHERE key = CAST('key3' AS BLOB)").open(recorder)
         replica.table.read([.get(key: bytes("key2"))])
         #expect(recorder.seen.answers.last == .value(bytes("value2")))
@@ -44,7 +44,7 @@ import Testing
     }
 
     @Test(arguments: ["last_stamp = 1", "answered_below = 3", "results = x'00'", "time_to_live = 5", "checksum = 0"])
-    func aTableWithAChangedSessionIsMadeAgain(assignment: String) throws {
+    func tableWithACorruptSessionIsRebuilt(assignment: String) throws {
         let good = Recorder()
         let replica = try changed(by: "UPDATE sessions SET \(assignment)").open(good)
         #expect(good.seen.notices.count == 1 && good.seen.notices[0].contains("does not match its checksum"), "\(good.seen.notices)")
@@ -74,7 +74,7 @@ import Testing
         #expect(chunks.seen.hashes == recorder.seen.hashes)
     }
 
-    @Test func anotherValueMakesAnotherHash() throws {
+    @Test func differentValueGivesADifferentTableHash() throws {
         var entries = Self.history(through: 1024)
         try replicas.open(recorder).table.apply(entries)
         entries[700] = set(701, "written once", "value")
@@ -85,7 +85,7 @@ import Testing
     }
 
     /// A table without checksums gets them when it is opened.
-    @Test func anOlderTableIsBroughtUpToDate() throws {
+    @Test func tableWithoutChecksumsIsMigrated() throws {
         let entries = Self.history(through: 1500)
         let first = try replicas.open(recorder)
         first.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(1500)))

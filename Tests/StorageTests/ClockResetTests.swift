@@ -7,7 +7,7 @@ import DecreeStorageFixtures
 import Testing
 
 @Suite struct ClockResetTests {
-    @Test(arguments: [false, true]) func onlyAbsoluteTimesChange(restartsAtEachStep: Bool) throws {
+    @Test(arguments: [false, true]) func clockResetPreservesRemainingTTLsAndIdleTimes(restartsAtEachStep: Bool) throws {
         let table = try DrivenTable()
         for line in [
             "SET gone v PX 5", "SET kept v PX 5000", "SET plain v", "HSETEX h PX 3000 FIELDS 4 a v b v c v d v", "PEXPIRE h 4000",

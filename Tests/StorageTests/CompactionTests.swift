@@ -28,7 +28,7 @@ import Testing
         try shell(replicas.ledgerPath, "SELECT min(slot), max(slot), count(*) FROM log; SELECT compacted_up_to FROM acceptor")
     }
 
-    @Test func rowsGoWithTheCommitThatFollows() throws {
+    @Test func compactionPiggybacksOnTheNextCommit() throws {
         let replica = try filled(replicas, through: 40)
         replica.ledger.compact(upTo: Slot(21), durableUpTo: Slot(40))
         #expect(try rows(replicas) == "1|40|40\n0", "nothing is written for it alone")
@@ -42,7 +42,7 @@ import Testing
         #expect(try shell(replicas.ledgerPath, "SELECT count(*) FROM log_rows") == "42", "they stay lying")
     }
 
-    @Test func anIdleLedgerGivesUpTheLastOfThemByItself() throws {
+    @Test func idleLedgerCompactsWithoutACommit() throws {
         let replica = try filled(replicas, through: 40)
         replicas.executor.runDelayed()
         replica.ledger.compact(upTo: Slot(11), durableUpTo: Slot(40))
@@ -55,7 +55,7 @@ import Testing
     }
 
     /// No later commit triggers a checkpoint.
-    @Test func whatAnIdleLedgerWritesReachesItsFile() throws {
+    @Test func idleLedgerCheckpointsItsCompaction() throws {
         var limits = Self.limits()
         limits.ledgerFramesPerCheckpoint = 1
         let replicas = Replicas(limits: limits)
@@ -69,7 +69,7 @@ import Testing
         replica.close()
     }
 
-    @Test func onlyWhatIsDurableAndChosenGoes() throws {
+    @Test func onlyDurableChosenSlotsAreCompacted() throws {
         let replica = try replicas.open(recorder)
         replica.ledger.commit(LedgerWrite(number: 1, entries: log(through: 40), chosenUpTo: Slot(30)))
         replica.ledger.compact(upTo: Slot(20), durableUpTo: Slot(10))
@@ -93,7 +93,7 @@ import Testing
         }
     }
 
-    @Test func aLogThatIsTooLargeGivesUpWhatASlowFollowerMayLack() throws {
+    @Test func oversizedLogIsCompactedDespiteASlowFollower() throws {
         let replicas = Replicas(limits: Self.limits(bytes: 200_000))
         let replica = try replicas.open(recorder)
         let value = String(repeating: "x", count: 10_000)
@@ -111,7 +111,7 @@ import Testing
         #expect(try shell(replicas.ledgerPath, "SELECT compacted_up_to BETWEEN 22 AND 32 FROM acceptor") == "1")
     }
 
-    @Test func aPeerLearnsThatItsRowsAreGone() throws {
+    @Test func readOfCompactedSlotsReportsTheCompactionPoint() throws {
         let replica = try filled(replicas, through: 40)
         replica.ledger.compact(upTo: Slot(8), durableUpTo: Slot(40))
         replicas.executor.runDelayed()
@@ -123,7 +123,7 @@ import Testing
         #expect(recorder.seen.compactedUpTo == [Slot(8), Slot(8)])
     }
 
-    @Test func theNextLifeKnowsWhereTheLogBeginsAndWhatStoodThere() throws {
+    @Test func compactionPointAndItsStampSurviveARestart() throws {
         let first = try filled(replicas, through: 20)
         first.ledger.compact(upTo: Slot(20), durableUpTo: Slot(20))
         for _ in 1...5 { replicas.executor.runDelayed() }
@@ -136,7 +136,7 @@ import Testing
     }
 
     /// Writes a hundred times as much as the log keeps, and has to reuse the same pages.
-    @Test func theFileDoesNotInflate() throws {
+    @Test func ledgerFileReusesPagesInsteadOfGrowing() throws {
         let replicas = Replicas(limits: Self.limits(segment: 16))
         let replica = try replicas.open(recorder)
         let value = String(repeating: "x", count: 500)
@@ -155,7 +155,7 @@ import Testing
         #expect(try shell(replicas.ledgerPath, "SELECT max(place) < 160 FROM log_rows; PRAGMA freelist_count") == "1\n0")
     }
 
-    @Test func muchFreeSpaceIsGivenBackInSteps() throws {
+    @Test func largeFreeSpaceIsReleasedInSteps() throws {
         let replicas = Replicas(limits: Self.limits(segment: 4))
         let replica = try replicas.open(recorder)
         let value = String(repeating: "x", count: 100_000)

@@ -35,7 +35,7 @@ import Testing
         #expect(try noticesOfOpening() == "")
     }
 
-    @Test(arguments: [false, true]) func droppedAndChangedViewsComeBack(isOfLedger: Bool) throws {
+    @Test(arguments: [false, true]) func droppedAndChangedViewsAreRestored(isOfLedger: Bool) throws {
         let path = isOfLedger ? replicas.ledgerPath : replicas.tablePath()
         let schema = "SELECT type, name, tbl_name, sql FROM sqlite_schema ORDER BY name"
         let before = try shell(path, schema)
@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test(arguments: [false, true], ["VIEW GUIDE AS SELECT 1", "TABLE guide (a)"])
-    func aTakenNameLeavesTheSchemaReadable(isOfLedger: Bool, object: String) throws {
+    func userObjectWithAViewsNameLeavesTheSchemaReadable(isOfLedger: Bool, object: String) throws {
         let path = isOfLedger ? replicas.ledgerPath : replicas.tablePath()
         _ = try shell(path, "DROP VIEW guide; CREATE \(object)")
         #expect(try !noticesOfOpening().contains("made again"))

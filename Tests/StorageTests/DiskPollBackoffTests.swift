@@ -13,7 +13,7 @@ import Testing
         #expect(progress([4096, 4096, nil, nil, nil, 4096, 8192]) == [true, false, true, true, true, true, true])
     }
 
-    @Test func pollsEndForAPageThatNeverComesAndForPagesThatKeepLeaving() {
+    @Test func pollsAreBoundedForMissingAndRepeatedlyEvictedPages() {
         #expect(progress(Array(repeating: 4096, count: 1000)).count == 500)
         #expect(progress(Array(repeating: nil, count: 1000)).count == 12)
     }

@@ -5,7 +5,7 @@ import Testing
 @Suite struct ElementEndsTests {
     private func place(_ number: Int) -> [UInt8] { [2, UInt8(number)] }
 
-    @Test func aRangeBeginsWhereTheElementsDo() throws {
+    @Test func rangeIsNarrowedToTheCachedElementBounds() throws {
         var ends = SubkeyBoundsCache()
         let all = ElementRange(from: [2], to: [3])
         var looks = 0

@@ -10,7 +10,7 @@ import Testing
     let directory = TemporaryDirectory()
 
     /// Writes so much that the VFS syncs between chunks, and then runs a checkpoint.
-    @Test func whatIsWrittenInPiecesIsWhole() throws {
+    @Test func fileWrittenThroughThePacedVFSIsIntact() throws {
         let path = directory.path + "/paced.sqlite"
         let name = try #require(LayeredVFS.paced)
         let rows = 2000
@@ -34,7 +34,7 @@ import Testing
     }
 
     /// A node was killed just after it had zeroed the header.
-    @Test func aLogThatWasBeingTruncatedIsNoDamage() throws {
+    @Test func halfTruncatedWALIsNotReportedAsDamage() throws {
         let replicas = Replicas()
         let replica = try replicas.open()
         defer { replica.close() }
@@ -76,7 +76,7 @@ import Testing
         #expect(connection.commitCount == 2)
     }
 
-    @Test func framesThatWereRolledBackSpareAnotherWriter() throws {
+    @Test func rolledBackFramesDoNotCorruptAnotherWritersCommit() throws {
         let path = directory.path + "/live.sqlite"
         let connection = try spilling(path)
         try connection.execute("BEGIN; \(insertion(of: 12)); ROLLBACK")
@@ -88,7 +88,7 @@ import Testing
         #expect(try connection.text("PRAGMA integrity_check") == "ok")
     }
 
-    @Test func theWriterRestsAsTheSyncsTakeAndNeverForLong() {
+    @Test func writePausesFollowSyncTimeAndAreBounded() {
         let start = ContinuousClock.now
         var pace = WritePace(at: start)
         #expect(pace.rest(after: .milliseconds(1), at: start) == .milliseconds(3))

@@ -64,7 +64,7 @@ import Testing
     }
 
     @Test(arguments: [("key2", "value2"), ("missing", nil)] as [(String, String?)])
-    func onlyTheThreadReadsTheFile(key: String, value: String?) throws {
+    func uncachedKeyIsReadOnTheTableThreadAndThenInline(key: String, value: String?) throws {
         let table = try open()
         #expect(!isReadAtOnce(key, value, from: table))
         #expect(isReadAtOnce(key, value, from: table))
@@ -103,20 +103,20 @@ import Testing
         "TTL key2", "EXISTS key2 missing", "STRLEN key2", "MGET key2 key3", "HGET hash a", "HGET hash missing", "HGETALL hash", "HLEN hash",
         "LRANGE list 0 -1", "ZRANGEBYSCORE ranking 500 509", "ZREVRANGE ranking 0 9",
     ])
-    func aShortReadIsAnsweredAtOnceTheSecondTime(line: String) throws {
+    func shortReadIsAnsweredInlineTheSecondTime(line: String) throws {
         let table = try open(requests: Self.collections)
         #expect(!isAnsweredAtOnce(line, by: table))
         #expect(isAnsweredAtOnce(line, by: table))
     }
 
     @Test(arguments: ["ZRANGE ranking 0 199", "LCS key2 key3", "HSCAN hash 0 MATCH *a*", "HRANDFIELD hash -1000", "PFCOUNT missing"])
-    func aLongReadIsLeftToTheThread(line: String) throws {
+    func longReadRunsOnTheTableThread(line: String) throws {
         let table = try open(requests: Self.collections)
         for _ in 0..<2 { #expect(!isAnsweredAtOnce(line, by: table)) }
     }
 
     @Test(arguments: ["ZRANGE ranking 0 -1", "ZINTERCARD 2 ranking ranking"])
-    func entriesPassTheReadsThatWaitBehindALongOne(line: String) throws {
+    func entriesOvertakeReadsQueuedBehindALongRead(line: String) throws {
         let table = try open(requests: Self.collections) { $0.elementsReadBeforeYield = 1000 }
         table.read([.request(line), .request(line)])
         for _ in 0..<3 { table.read([.request(line)]) }
@@ -128,7 +128,7 @@ import Testing
         #expect(recorder.seen.answers.count == 6 && recorder.lastAnswer == .value(bytes("new")))
     }
 
-    @Test func readsGetAsMuchTimeAsTheEntriesThatHavePassedThem() throws {
+    @Test func readsGetAsMuchTimeAsTheEntriesThatOvertookThem() throws {
         let table = try open(requests: Self.collections) { $0.elementsReadBeforeYield = 1000 }
         table.read(Array(repeating: .request("ZRANGE ranking 0 -1"), count: 40))
         table.apply([entry(104, .request("RPUSH list" + String(repeating: " x", count: 600)))])
@@ -147,7 +147,7 @@ import Testing
         #expect(recorder.seen.answers.dropFirst() == [.value(bytes("value2")), .value(bytes("value3"))])
     }
 
-    @Test func cachedRangesJoinAndFollowWrites() throws {
+    @Test func cachedRangesMergeAndReflectWrites() throws {
         let table = try open(requests: Self.collections)
         for range in ["10 20", "150 160", "70 155"] { #expect(!isAnsweredAtOnce("ZRANGEBYSCORE ranking \(range)", by: table)) }
         #expect(isAnsweredAtOnce("ZRANGEBYSCORE ranking 12 30", by: table), "the table has read ahead")
@@ -169,7 +169,7 @@ import Testing
     }
 
     @Test(arguments: ["GET short", "EXISTS short", "HGETALL hash"])
-    func whatExpiresAfterTheLogsTimeIsLeftToTheThread(line: String) throws {
+    func readOfAKeyWithUnloggedExpiryIsNotAnsweredInline(line: String) throws {
         let table = try open(requests: ["SET short 1 PXAT 5000", "HSET hash a 1 b 2", "HPEXPIREAT hash 5000 FIELDS 1 a"])
         #expect(!isAnsweredAtOnce(line, by: table))
         #expect(
@@ -184,7 +184,7 @@ import Testing
                 at: InlineReadRequirements(readTime: ReadTime(groupClockMilliseconds: 5000, failsOnUnloggedExpiry: true))) == nil)
     }
 
-    @Test func aTableThatLacksAChosenSlotDoesNotAnswer() throws {
+    @Test func tableBehindTheRequiredSlotAnswersNoInlineRead() throws {
         let table = try open()
         #expect(!isReadAtOnce("key2", "value2", from: table))
         for (slot, isAnswered) in [(Slot(100), true), (Slot(101), false)] {
@@ -194,7 +194,7 @@ import Testing
         }
     }
 
-    @Test func aStringIsLentAsItWasLastWritten() throws {
+    @Test func borrowedStringHasItsLatestValue() throws {
         let table = try open(requests: ["SET short 1 PXAT 5000", "HSET hash a 1"])
         func lent(_ key: String, at time: UInt64 = 0) -> [UInt8]?? {
             var found: [UInt8]??
@@ -215,7 +215,7 @@ import Testing
         }
     }
 
-    @Test func aFullBatchIsLeftToTheThread() throws {
+    @Test func fullBatchIsWrittenOnTheTableThread() throws {
         let table = try open { $0.entriesPerBatchMax = 1 }
         #expect(!isReadAtOnce("key2", "value2", from: table))
         table.apply((101...103).map { set($0, "key2", "at \($0)") })
@@ -236,7 +236,7 @@ import Testing
     }
 
     /// A thousand new shards would each open a connection for their first writes.
-    @Test func aTableThatNeverHadRowsNeedsNoFile() throws {
+    @Test func newTableOpensNoExtraConnectionForItsFirstWrites() throws {
         let replica = try replicas.open(recorder)
         defer { replica.close() }
         let holders = { try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count(where: isOfTable) }
@@ -273,7 +273,7 @@ import Testing
         #expect(cached(62...70) > 4)
     }
 
-    @Test func anIdleTableKeepsTheBatchThatItsFileLacks() throws {
+    @Test func idleTableKeepsItsUnwrittenBatchInMemory() throws {
         let table = try open(budget: CacheBudget(byteCount: 1 << 30))
         let long = String(repeating: "x", count: 1_100_000)
         try replicas.executor.hold {
@@ -301,7 +301,7 @@ import Testing
         #expect(recorder.seen.durableUpTo.last == Slot(101))
     }
 
-    @Test func aStaleHintHidesNoRow() throws {
+    @Test func staleRowIDHintHidesNoRow() throws {
         let table = try open { $0.rowCacheBytesMax = 4000 }
         for number in 2...100 { _ = isReadAtOnce("key\(number)", "value\(number)", from: table) }
         // The new rows are too long for the cache, so their ids leave no hints.

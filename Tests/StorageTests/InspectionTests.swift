@@ -48,7 +48,7 @@ import Testing
         try run("/bin/sh", ["-c", "cd \(replicas.path) && ls && sha256sum *.sqlite *.sqlite-wal 2>/dev/null"])
     }
 
-    @Test func aRunningNodesFilesAreReadAndLeft() throws {
+    @Test func inspectionLeavesARunningNodesFilesUnchanged() throws {
         let replica = try fill()
         let before = try contents(replicas)
         try check(replicas)
@@ -57,7 +57,7 @@ import Testing
     }
 
     /// Older releases, and a shell that may write, leave no `-wal`.
-    @Test(arguments: [true, false]) func aStoppedNodesFilesAreReadAndLeft(hasWAL: Bool) throws {
+    @Test(arguments: [true, false]) func inspectionLeavesAStoppedNodesFilesUnchanged(hasWAL: Bool) throws {
         try fill().close()
         for path in [replicas.ledgerPath, replicas.tablePath()] where !hasWAL { _ = try shell(path, ".tables") }
         let before = try contents(replicas)
@@ -66,7 +66,7 @@ import Testing
         #expect(try contents(replicas) == before)
     }
 
-    @Test func aKilledNodesFilesAreReadAndLeft() throws {
+    @Test func inspectionLeavesAKilledNodesFilesUnchanged() throws {
         let replica = try fill()
         let crashed = try replicas.crashed()
         let before = try contents(crashed)
@@ -77,12 +77,12 @@ import Testing
         replica.close()
     }
 
-    @Test func aReplicaThatIsNotThereIsNotMade() throws {
+    @Test func inspectionDoesNotCreateAMissingReplica() throws {
         #expect(throws: StorageError.self) { _ = try StoredReplica(directory: replicas.path) }
         #expect(!FileManager.default.fileExists(atPath: replicas.path))
     }
 
-    @Test func aPromiseThatADiskHasChangedIsNotTakenForAMissingReplica() throws {
+    @Test func corruptPromiseIsReportedAsDamageNotAsAMissingReplica() throws {
         try fill().close()
         _ = try shell(replicas.ledgerPath, "UPDATE acceptor SET promise_round = 1")
         let error = #expect(throws: StorageError.self) { _ = try StoredReplica(directory: replicas.path) }
@@ -90,7 +90,7 @@ import Testing
         #expect(error?.description.contains("the acceptor row is not what this program wrote") == true, "\(String(describing: error))")
     }
 
-    @Test func aDamagedRowIsShownAsSuch() throws {
+    @Test func inspectionReportsADamagedLogRow() throws {
         try fill().close()
         _ = try shell(replicas.ledgerPath, "UPDATE log_rows SET stamp = 0 WHERE slot = 19")
         let found = try StoredReplica(directory: replicas.path)

@@ -56,7 +56,7 @@ import Testing
         #expect(table.read(scan) == Self.jobs)
     }
 
-    @Test func aRandomKeyIsAnyOfItsDatabase() {
+    @Test func randomKeyCanBeAnyKeyOfItsDatabase() {
         let drawn = Set<Outcome?>((0..<40).map { table.read(.randomKey(seed: $0, in: small)) })
         #expect(drawn == Set(["job:1", "job:3", "job:4"].map { .value(bytes($0)) }))
     }
@@ -70,7 +70,7 @@ import Testing
         #expect(table.read(.count) == .integer(Int64(Self.bystanderCount) + 3))
     }
 
-    @Test func theIndexOfDatabasesSurvivesAStart() throws {
+    @Test func databaseIndexSurvivesARestart() throws {
         try table.restart()
         let indexed = "SELECT count(*) FROM key_values INDEXED BY key_values_by_database WHERE substr(key, -6, 5) = x'00FF6462FF'"
         #expect(try shell(table.replicas.tablePath(), indexed) == "3")

@@ -5,7 +5,7 @@ import Testing
 @Suite struct KeyMapTests {
     private func key(_ number: Int) -> [UInt8] { [UInt8]("key\(number)".utf8) }
 
-    @Test func eachKeyHasTheValueThatItWasGivenLast() {
+    @Test func keyMapReturnsTheLatestValueOfEachKey() {
         var map = KeyMap<Int>()
         #expect(map.keys.isEmpty)
         #expect(map[HashedKey(key(1))] == nil)
@@ -32,7 +32,7 @@ import Testing
         #expect(index.bucketCount == 16)
     }
 
-    @Test func keysOfTheSameHashAreToldApart() {
+    @Test func keysWithCollidingHashesStayDistinct() {
         var map = KeyMap<Int>()
         for number in 0..<100 { #expect(map.update(number, for: HashedKey(key(number), hash: .max)) == nil) }
         for number in 0..<100 { #expect(map[HashedKey(key(number), hash: .max)] == number) }

@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    @Test func aViewAnswersAsTheTablesThreadDoes() throws {
+    @Test func viewAndTableThreadGiveTheSameAnswers() throws {
         let table = try DrivenTable()
         table.write(
             "HSET hash long \(String(repeating: "x", count: 3000)) " + (1...1200).map { "field\($0) value\($0)" }.joined(separator: " "))

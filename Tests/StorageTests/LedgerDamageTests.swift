@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test(arguments: ["UPDATE log_rows SET payload = x'00' WHERE slot = 4", "DELETE FROM log_rows WHERE slot = 4"])
-    func aChosenRowThatTheTableHoldsIsGivenUp(damage: String) throws {
+    func damagedChosenRowIsCompactedIfTheTableHasIt(damage: String) throws {
         let replica = try filled()
         replica.ledger.compact(upTo: .none, durableUpTo: Slot(8))
         _ = try shell(replicas.ledgerPath, damage)
@@ -45,7 +45,7 @@ import Testing
         #expect(try shell(replicas.ledgerPath, "SELECT compacted_up_to FROM acceptor") == "4")
     }
 
-    @Test func aChosenRowThatOnlyTheLogHoldsStaysUntilTheTableIsDurable() throws {
+    @Test func damagedChosenRowIsKeptUntilTheTableIsDurable() throws {
         let replica = try filled()
         _ = try shell(replicas.ledgerPath, "UPDATE log_rows SET payload = x'00' WHERE slot = 4")
         #expect(read(replica, 2, 8) == [2, 3])
@@ -58,7 +58,7 @@ import Testing
         #expect(recorder.seen.failures.isEmpty)
     }
 
-    @Test func aRowThatMayHaveBeenAcceptedEndsTheVote() throws {
+    @Test func damagedUndecidedRowStopsTheReplica() throws {
         let replica = try filled()
         _ = try shell(replicas.ledgerPath, "UPDATE log_rows SET payload = x'00' WHERE slot = 9")
         #expect(read(replica, 7, 10) == nil)
@@ -72,7 +72,7 @@ import Testing
         "UPDATE acceptor SET compacted_up_to = 1", "UPDATE acceptor SET compacted_stamp = 1", "UPDATE acceptor SET stage = 1",
         "UPDATE acceptor SET table_generation = 2", "UPDATE acceptor SET checksum = 0", "UPDATE acceptor SET members_checksum = 0",
     ])
-    func aChangedPromiseIsNoPromise(damage: String) throws {
+    func corruptAcceptorRowPreventsStartup(damage: String) throws {
         try filled().close()
         _ = try shell(replicas.ledgerPath, damage)
         try expectRefusal("the acceptor row is not what this program wrote")
@@ -82,7 +82,7 @@ import Testing
         "UPDATE identity SET incarnation = '0000000000000abd'", "UPDATE identity SET boot = 9", "UPDATE identity SET origin_slot = 1",
         "UPDATE identity SET origin_hash = 1", "UPDATE identity SET cluster = 'damo'", "UPDATE identity SET shard_id = 8",
     ])
-    func aChangedIdentityIsNobodys(damage: String) throws {
+    func corruptIdentityRowPreventsStartup(damage: String) throws {
         try filled().close()
         _ = try shell(replicas.ledgerPath, damage)
         try expectRefusal("the identity row is not what this program wrote")
@@ -93,7 +93,7 @@ import Testing
         "UPDATE configurations SET incarnation = '0000000000000001' WHERE node_id = 1", "UPDATE configurations SET slot = 1",
         "DELETE FROM configurations",
     ])
-    func changedMembersAreNoGroup(damage: String) throws {
+    func corruptMemberRowsPreventStartup(damage: String) throws {
         try filled().close()
         _ = try shell(replicas.ledgerPath, damage)
         try expectRefusal("the members' rows are not what this program wrote")
@@ -112,7 +112,7 @@ import Testing
     }
 
     /// A ledger without checksums gets them when it is opened.
-    @Test func anOlderLedgerIsBroughtUpToDate() throws {
+    @Test func ledgerWithoutChecksumsIsMigrated() throws {
         try filled().close()
         let checksums = "SELECT checksum, members_checksum FROM acceptor"
         let before = try shell(replicas.ledgerPath, checksums)
@@ -131,7 +131,7 @@ import Testing
         try replicas.open(recorder).close()
     }
 
-    @Test func aDeletedLogIsSavedBeforeTheProcessEnds() throws {
+    @Test func deletedWALIsSavedBeforeTheProcessEnds() throws {
         let replica = try filled()
         try FileManager.default.removeItem(atPath: replicas.ledgerPath + "-wal")
         replica.ledger.commit(LedgerWrite(number: 2, entries: [set(11, "a", "b")]))

@@ -56,7 +56,7 @@ import Testing
         #expect(try replicas.open().ledgerState.entries == [opening, set(2, "a", "newest", round: 3)])
     }
 
-    @Test func aWriteIsOneCommitHoweverMuchItHolds() throws {
+    @Test func writeOfAnySizeIsOneCommit() throws {
         let replica = try replicas.open()
         let before = try #require(replica.ledger.commitCount)
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(1), entries: log(through: 500), chosenUpTo: Slot(1)))
@@ -106,7 +106,7 @@ import Testing
         #expect(throws: StorageError.self) { _ = try replicas.open() }
     }
 
-    @Test func aLockedLedgerStallsAndGoesOn() throws {
+    @Test func lockedLedgerStallsAndResumes() throws {
         let recorder = Recorder()
         let thread = try SerialThread(name: "ledger")
         let replica = try ReplicaDirectory(nodeDirectory: replicas.directory.path, owner: replicas.owner).open(

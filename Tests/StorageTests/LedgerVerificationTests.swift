@@ -15,7 +15,7 @@ import Testing
         return replicas.ledgerFindings
     }
 
-    @Test func aSoundLedgerIsSound() throws {
+    @Test func intactLedgerPassesVerification() throws {
         // The shell removes the empty `-wal`.
         #expect(try findings(after: ".tables").map(\.severity) == [.intact])
         #expect(!FileManager.default.fileExists(atPath: replicas.ledgerPath + "-wal"), "nothing is left behind")
@@ -41,24 +41,24 @@ import Testing
             ),
             ("PRAGMA user_version = 999", .repairable, "its header has changed"),
         ] as [(String, VerificationFinding.Severity, String)])
-    func eachDamageIsSaid(damage: String, severity: VerificationFinding.Severity, line: String) throws {
+    func verificationReportsEachKindOfLedgerDamage(damage: String, severity: VerificationFinding.Severity, line: String) throws {
         let found = try findings(after: damage)
         #expect(found.map(\.severity) == [severity], "\(found)")
         #expect(found.first?.message.contains(line) == true, "\(found)")
         #expect(found.allSatisfy { !$0.description.contains("\n") && $0.path == replicas.ledgerPath })
     }
 
-    @Test func severalDamagesAreAllSaid() throws {
+    @Test func verificationReportsEveryDamagedPartOfALedger() throws {
         let found = try findings(
             after: "UPDATE identity SET boot = 7; UPDATE log_rows SET stamp = 1 WHERE slot IN (7, 27)")
         #expect(found.map(\.severity) == [.damaged, .repairable, .damaged])
     }
 
-    @Test func aMissingLedgerIsSaid() {
+    @Test func verificationReportsAMissingLedger() {
         #expect(replicas.ledgerFindings.map(\.severity) == [.damaged])
     }
 
-    @Test func aDamagedWriteAheadLogIsSaid() throws {
+    @Test func verificationReportsADamagedWAL() throws {
         let replica = try replicas.open()
         for number: UInt64 in 1...5 { replica.ledger.commit(LedgerWrite(number: number, promise: ballot(number))) }
         let crashed = try replicas.crashed()

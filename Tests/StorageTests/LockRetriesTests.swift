@@ -12,7 +12,7 @@ import Testing
         }
     }
 
-    @Test func rareColdReadsLeaveCachedOnesTheirRetries() { #expect(grantedCount(wastingEvery: 200) == 100_000) }
+    @Test func rareColdReadsDoNotExhaustTheRetryBudget() { #expect(grantedCount(wastingEvery: 200) == 100_000) }
 
     @Test func aFloodOfColdReadsWastesAboutOneRetryEach() { #expect((500...600).contains(grantedCount(wastingEvery: 1))) }
 }

@@ -58,7 +58,7 @@ import Testing
 
     private func verdict() throws -> LogIndexVerdict { try Connection(path: path, access: .readOnly, busyTimeout: 0).auditLogIndex() }
 
-    @Test(arguments: Damage.allCases, [true, false]) func nothingIsOutdatedOrLost(damage: Damage, readsFirst: Bool) throws {
+    @Test(arguments: Damage.allCases, [true, false]) func damagedWALIndexCausesNoStaleReadOrLostCommit(damage: Damage, readsFirst: Bool) throws {
         // This connection keeps the index alive after the writer closes, as a shell does.
         let holder = try Connection(path: path, access: .readWrite, busyTimeout: 0)
         do {
@@ -92,7 +92,7 @@ import Testing
         #expect(try connect().text(Self.versions) == "2 in 40")
     }
 
-    @Test(arguments: Damage.allCases) func aShellsCheckpointChangesNoFile(damage: Damage) throws {
+    @Test(arguments: Damage.allCases) func shellCheckpointWithADamagedIndexChangesNoFile(damage: Damage) throws {
         let writer = try connect()
         try fill(writer)
         try update(writer, causing: damage)
@@ -105,7 +105,7 @@ import Testing
     }
 
     /// The connections of one process share their locks.
-    @Test func aClosedWriterKeepsNobodyFromCheckpointing() throws {
+    @Test func closedWriterNoLongerBlocksOtherCheckpoints() throws {
         let other = try Connection(path: path, access: .readWrite, busyTimeout: 0)
         do {
             let writer = try connect()
@@ -117,7 +117,7 @@ import Testing
         #expect(try other.checkpoint(.truncate).isComplete)
     }
 
-    @Test func readersOfManyCommitsLeaveTheWriterItsCheckpoints() throws {
+    @Test func writerCanCheckpointAfterReadersOfManyCommits() throws {
         let writer = try connect()
         try fill(writer)
         func read(from version: Int) throws {
@@ -150,7 +150,7 @@ import Testing
         "UPDATE rows SET version = 2; PRAGMA wal_checkpoint(TRUNCATE)", "DELETE FROM rows; VACUUM; PRAGMA wal_checkpoint",
         "INSERT INTO other VALUES (zeroblob(17 << 20)); UPDATE rows SET version = 2",
     ])
-    func anIntactIndexPassesTheAuditAndStays(sql: String) throws {
+    func intactIndexPassesTheAuditAndIsNotRebuilt(sql: String) throws {
         let writer = try connect()
         try fill(writer)
         try writer.execute("PRAGMA cache_size = 5; \(sql)")
@@ -161,7 +161,7 @@ import Testing
         #expect(try fileContents(path + "-shm") == index)
     }
 
-    @Test func aWriterCommitsNothingAfterItHasMissedItsOwnFrames() throws {
+    @Test func writerCommitsNothingIfTheIndexLostItsSpilledFrames() throws {
         do {
             let writer = try connect()
             try fill(writer)
@@ -176,7 +176,7 @@ import Testing
         "BEGIN; UPDATE rows SET version = 7; ROLLBACK",
         "BEGIN; UPDATE rows SET version = 2; SAVEPOINT a; UPDATE rows SET version = 7; ROLLBACK TO a; SELECT * FROM rows; COMMIT",
     ])
-    func aRollbackOfFramesIsNoDamage(sql: String) throws {
+    func rolledBackFramesAreNotMistakenForDamage(sql: String) throws {
         let writer = try connect()
         try fill(writer)
         try writer.execute("PRAGMA cache_size = 5; UPDATE rows SET version = 2; \(sql); UPDATE rows SET version = version + 1")
@@ -189,7 +189,7 @@ import Testing
             "PRAGMA wal_checkpoint(PASSIVE)", "PRAGMA wal_checkpoint(TRUNCATE)", "INSERT INTO other VALUES (1)", "VACUUM",
             "PRAGMA wal_checkpoint(RESTART); INSERT INTO other VALUES (1)",
         ], [true, false])
-    func theWorkOfAnotherProgramIsNoDamage(sql: String, isGuarded: Bool) throws {
+    func anotherProgramsWritesAreNotMistakenForDamage(sql: String, isGuarded: Bool) throws {
         let writer = try connect(isGuarded: isGuarded)
         try fill(writer)
         for version in 2...4 {

@@ -13,7 +13,7 @@ import Testing
         slots.map { SlottedEntry(slot: Slot($0), entry: Entry(ballot: .zero, stamp: Stamp(rawValue: stamp), content: .noOperation)) }
     }
 
-    @Test func everyBeginningOfASegmentHasItsWholeFramesAndNoChangedByteCounts() throws {
+    @Test func truncatedOrCorruptSegmentYieldsOnlyIntactFrames() throws {
         let directory = TemporaryDirectory()
         let (written, file) = (log(directory.path, through: 0), URL(fileURLWithPath: directory.path + "/a.1.log"))
         try written.append(entries(1...2))
@@ -31,7 +31,7 @@ import Testing
         }
     }
 
-    @Test func entriesThatWereFetchedWhileAllClocksWereAheadCountFromTheCorrection() throws {
+    @Test func stampCorrectionsAdjustWriteTimesOfFutureStamps() throws {
         let directory = TemporaryDirectory()
         let (written, all) = (log(directory.path, through: 0), entries(1...1, stamp: 5_000) + entries(2...4, stamp: 90_000))
         try written.append(all)
@@ -47,7 +47,7 @@ import Testing
         #expect(all.map(times.estimatedUnixMilliseconds) == [5_000, 8_000, 8_000, 8_000])
     }
 
-    @Test func aFollowerThatStartsAgainReplacesWhatDidNotCount() throws {
+    @Test func resumedBackupOverwritesEntriesAfterItsLastSlot() throws {
         let directory = TemporaryDirectory()
         try log(directory.path, through: 0).append(entries(1...4))
         try log(directory.path, through: 4).append(entries(5...6))

@@ -33,7 +33,7 @@ import Testing
         "operation, key, value FROM log_entries WHERE kind = 'command'",
         "operation, key, value, round((julianday(expires_at) - 2440587.5) * 86400000) - 10 * slot FROM log_writes",
     ])
-    func aSharedWriteHasTheRowThatItHasAlone(columns: String) throws {
+    func sharedWriteHasTheSameViewRowAsASingleWrite(columns: String) throws {
         let lines = Mutation.shortWrites
         let all = try rows([.shared(lines)] + lines.map { .request($0) }, "SELECT \(columns) ORDER BY slot, position").split(
             separator: "\n")

@@ -19,7 +19,7 @@ import Testing
         SlottedEntry(slot: Slot(slot), entry: Entry(ballot: ballot(1), stamp: Stamp(rawValue: slot), content: .command(command.bytes)))
     }
 
-    @Test func aLongCommandGoesOnAfterACrashAtAnyStep() throws {
+    @Test func longCommandResumesAfterACrashAtAnyStep() throws {
         var replicas = Replicas()
         var replica = try replicas.open()
         let elements = (0..<40).map { bytes("\($0)") }
@@ -65,7 +65,7 @@ import Testing
         replica.close()
     }
 
-    @Test func aShortReadPassesManyLongOnesBetweenWrites() throws {
+    @Test func shortReadOvertakesManyLongReadsBetweenWrites() throws {
         var replicas = Replicas()
         replicas.limits.elementsReadBeforeYield = 8
         let (recorder, reader) = (Recorder(), InlineExecutor())
@@ -89,7 +89,7 @@ import Testing
     }
 
     /// A split matches its answers with the changes that the table reports, so they must not come late.
-    @Test func onlyAClientsReadLeavesTheTablesThread() throws {
+    @Test func onlyAClientsLongReadMovesOffTheTableThread() throws {
         var replicas = Replicas()
         replicas.limits.elementsReadBeforeYield = 1
         let recorder = Recorder()
@@ -105,7 +105,7 @@ import Testing
         replica.close()
     }
 
-    @Test(arguments: ["MGET", "EXISTS"]) func aReadOfManyKeysLeavesTheTablesThread(command: String) throws {
+    @Test(arguments: ["MGET", "EXISTS"]) func readOfManyKeysMovesOffTheTableThread(command: String) throws {
         var replicas = Replicas()
         replicas.limits.elementsReadBeforeYield = 10
         let recorder = Recorder()
@@ -122,7 +122,7 @@ import Testing
         replica.close()
     }
 
-    @Test func longValuesGoWithTheirElements() throws {
+    @Test func longValuesAreDeletedWithTheirElements() throws {
         let (replicas, recorder) = (Replicas(), Recorder())
         let replica = try replicas.open(recorder)
         let long = bytes(String(repeating: "x", count: 2000))

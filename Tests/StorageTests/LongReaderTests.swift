@@ -24,7 +24,7 @@ import Testing
         replicas = Replicas(limits: limits)
     }
 
-    @Test func withFreeSpaceItStopsNothing() throws {
+    @Test func longReaderBlocksNoWritesWhileTheDiskHasSpace() throws {
         let replica = try roomy.open(recorder)
         let reader = try Connection(path: roomy.ledgerPath, access: .readOnly, busyTimeout: 0)
         try reader.execute("BEGIN; SELECT count(*) FROM log")
@@ -33,7 +33,7 @@ import Testing
         try reader.execute("COMMIT")
     }
 
-    @Test func theSpaceComesBackWithoutAFurtherWrite() throws {
+    @Test func walIsTruncatedAfterTheReaderEndsWithoutAnotherWrite() throws {
         let replica = try roomy.open(recorder)
         let reader = try Connection(path: roomy.ledgerPath, access: .readOnly, busyTimeout: 0)
         try reader.execute("BEGIN; SELECT count(*) FROM log")
@@ -56,7 +56,7 @@ import Testing
         (try? FileManager.default.attributesOfItem(atPath: replicas.ledgerPath + "-wal")[.size] as? Int) ?? 0
     }
 
-    @Test func withoutOneTheLogStaysSmall() throws {
+    @Test func walStaysSmallWithoutALongReader() throws {
         let replica = try replicas.open(recorder)
         // The first commit of a new ledger creates its schema, and is the largest.
         let bytesAtFirst = logBytes
@@ -64,7 +64,7 @@ import Testing
         #expect(logBytes <= bytesAtFirst + 8 * 4120)
     }
 
-    @Test func writesWaitUntilItHasLeft() throws {
+    @Test func writesWaitForALongReaderWhenDiskSpaceIsLow() throws {
         let replica = try replicas.open(recorder)
         let reader = try Connection(path: replicas.ledgerPath, access: .readOnly, busyTimeout: 0)
         try reader.execute("BEGIN")
@@ -101,7 +101,7 @@ import Testing
         try reader.execute("COMMIT")
     }
 
-    @Test func itsProcessIsNamed() throws {
+    @Test func stallReportNamesTheLongReadersProcess() throws {
         let replica = try replicas.open(recorder)
         let shell = Process()
         let (input, output) = (Pipe(), Pipe())

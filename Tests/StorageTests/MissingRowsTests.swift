@@ -18,7 +18,7 @@ import Testing
         table.write("RPUSH list " + (1...100).map(String.init).joined(separator: " "))
     }
 
-    @Test(arguments: [key, elements]) func expiryAndLaterWritesAreNoDamage(missing: MissingRows) throws {
+    @Test(arguments: [key, elements]) func expiryAndLaterWritesAreNotMistakenForDamage(missing: MissingRows) throws {
         try table.restart()
         table.time += 1000
         table.write("LPOP list")

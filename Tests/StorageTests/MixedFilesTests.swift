@@ -40,11 +40,11 @@ import Testing
         return files
     }
 
-    @Test func eachMomentStartsWithItsWrites() throws {
+    @Test func everyConsistentFileSetStartsWithAllItsWrites() throws {
         for moment in past.moments { #expect(try start(moment.files) == moment.lastSlot) }
     }
 
-    @Test func deletedWALsComeBackFromTheLink() throws {
+    @Test func deletedWALIsRestoredFromItsHardLink() throws {
         let names = past.newest.files.keys.filter { $0.hasSuffix("-wal") || $0.hasSuffix("-shm") }
         #expect(try start(newest(replacing: names)) == past.newest.lastSlot)
     }
@@ -71,7 +71,7 @@ import Testing
         #expect(try start(newest(replacing: [AgedReplica.ledger], from: 4)) == nil)
     }
 
-    @Test func aMissingMarkAloneStopsNothing() throws {
+    @Test func missingEndMarkAloneDoesNotPreventStartup() throws {
         #expect(try start(newest(replacing: [AgedReplica.mark])) == past.newest.lastSlot)
     }
 
@@ -80,7 +80,7 @@ import Testing
         #expect(try start(files) == past.newest.lastSlot)
     }
 
-    @Test func aDamagedTableThatIsAheadOfItsLogIsKept() throws {
+    @Test func damagedTableAheadOfItsLogIsRefusedAndKept() throws {
         var files = past.moments[1].files.filter { $0.key.hasPrefix("ledger") }
         var table = try #require(past.newest.files[AgedReplica.table])
         table.resetBytes(in: 0..<4096)
@@ -113,7 +113,7 @@ import Testing
     }
 
     /// Without the newest end mark, a ledger's files may be indistinguishable from those of an earlier moment.
-    @Test func randomMixesServeEverythingOrAreLeftAlone() throws {
+    @Test func randomFileMixesLoseNoMarkedWriteOrAreRefusedUnchanged() throws {
         var counts: [String: Int] = [:]
         for seed in TestSeeds.some(60) {
             var random = SplitMix64(seed: seed)

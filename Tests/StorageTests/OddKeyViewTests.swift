@@ -46,7 +46,7 @@ import Testing
         ("SADD ? ?", ["set_members", "sets"], "member"), ("ZADD ? 1 ?", ["zset_members", "sorted_sets"], "member"),
         ("RPUSH ? ?", ["list_elements", "lists"], "value"), ("XADD ? 1-1 f ?", ["stream_fields"], "value"),
     ])
-    func theViewsOfEachType(command: String, views: [String], column: String) throws {
+    func viewsOfEachTypeShowUnusualKeys(command: String, views: [String], column: String) throws {
         let keys = oddKeys + [longestKey]
         try write(each(keys) { .request(command, [$0], [Self.value], in: $1) })
         for view in views { try expect(keys, in: view, value: column, of: replicas.tablePath()) }
@@ -57,7 +57,7 @@ import Testing
         try expect(keys, in: "log_entries", value: command.hasPrefix("SET") ? "value" : nil, of: replicas.ledgerPath)
     }
 
-    @Test(arguments: ["shared", "transaction", "several keys"]) func theKeysWithinAnEntry(kind: String) throws {
+    @Test(arguments: ["shared", "transaction", "several keys"]) func logViewsShowUnusualKeysInMultiKeyEntries(kind: String) throws {
         try write(
             Self.databases.map { database in
                 let sets = oddKeys.map { SetString(key: database.stored($0), value: Self.value) }
@@ -78,13 +78,13 @@ import Testing
         try expect(oddKeys, in: "(SELECT value AS key, database FROM log_writes WHERE key = \(source))", of: replicas.ledgerPath)
     }
 
-    @Test(arguments: [[], [0x61], [0x61, 0x00], [0xFF]] as [[UInt8]]) func thePrefixes(prefix: [UInt8]) throws {
+    @Test(arguments: [[], [0x61], [0x61, 0x00], [0xFF]] as [[UInt8]]) func prefixViewFindsUnusualKeys(prefix: [UInt8]) throws {
         try write(each(oddKeys) { .request("SET ? ?", [$0], [Self.value], in: $1) })
         let view = "(SELECT * FROM key_prefixes WHERE prefix = CAST(x'\(hex(prefix))' AS TEXT))"
         try expect(oddKeys.filter { $0.starts(with: prefix) }, in: view, value: "value", of: replicas.tablePath())
     }
 
-    @Test func theLocks() throws {
+    @Test func locksViewShowsUnusualKeys() throws {
         try write([])
         let rows = Self.databases.flatMap { database in oddKeys.map { "('t', x'\(hex(database.stored($0)))', 'write')" } }
         _ = try shell(

@@ -80,20 +80,20 @@ import Testing
         return numbers.compactMap { Int($0) }.map { ($0 - 1) * 4096..<$0 * 4096 }
     }
 
-    @Test func theSumOfAPageNeverChanges() {
+    @Test func pageChecksumMatchesTheRecordedValues() {
         let page = (0..<4096).map { UInt8(truncatingIfNeeded: $0 * 7) }
         #expect([1, 2].map { number in page.withUnsafeBytes { PageChecksum.of($0, page: number) } } == [4_024_749_619, 914_607_970])
     }
 
     // MARK: Damage
 
-    @Test func aBitInTheIndexHidesNoKey() throws {
+    @Test func bitFlipInTheKeyIndexIsDetectedAndRepaired() throws {
         try write(sets("new"))
         try flipInIndex("key250", of: table)
         #expect(isMadeAgain(try expectAll("new", in: replicas)))
     }
 
-    @Test(arguments: ["key_values", "sessions", "state"]) func aLostWriteIsFound(name: String) throws {
+    @Test(arguments: ["key_values", "sessions", "state"]) func lostPageWriteIsDetectedAndRepaired(name: String) throws {
         try write(sets("old"))
         let old = try fileContents(table)
         try write(sets("new"))
@@ -102,7 +102,7 @@ import Testing
         #expect(isMadeAgain(try expectAll("new", in: replicas)))
     }
 
-    @Test func swappedPagesOfElementsAreFoundWithoutARead() throws {
+    @Test func swappedElementPagesAreDetectedWithoutReadingThem() throws {
         try write(sets("new") + (0..<600).map { .request("HSET hash field\($0) value") })
         let leaves = try pages(of: "element_rows")
         try editFile(table) { ($0[leaves[1]], $0[leaves[2]]) = ($0[leaves[2]], $0[leaves[1]]) }
@@ -117,26 +117,26 @@ import Testing
     }
 
     /// These are the versions of the format, the list of free pages, the version of the schema, and the application's number.
-    @Test(arguments: [18, 19, 35, 36, 39, 62, 63, 70]) func aBitInTheHeaderIsDamage(offset: Int) throws {
+    @Test(arguments: [18, 19, 35, 36, 39, 62, 63, 70]) func bitFlipInTheHeaderIsDetectedAndRepaired(offset: Int) throws {
         try write(sets("new"))
         try editFile(table) { $0[offset] ^= 8 }
         #expect(isMadeAgain(try expectAll("new", in: replicas)))
     }
 
-    @Test func anEmptyRecordOfAMigrationIsDamage() throws {
+    @Test func emptyMigrationChecksumIsTreatedAsDamage() throws {
         try write(sets("new"))
         try Connection(path: table, access: .readWrite, busyTimeout: 0).execute("UPDATE migrations SET checksum = '' WHERE number > 15")
         #expect(isMadeAgain(try expectAll("new", in: replicas)))
     }
 
-    @Test func aBitInAViewIsMendedInPlace() throws {
+    @Test func bitFlipInAViewIsRepairedInPlace() throws {
         try write(sets("new"))
         try editFile(table) { bytes in for range in bytes.ranges(of: Data("kind = 0".utf8)) { bytes[range.upperBound - 1] ^= 1 } }
         #expect(try expectAll("new", in: replicas).first?.contains("dropped or changed, and made anew") == true)
         #expect(try shell(table, "SELECT count(*) > 0 FROM strings") == "1")
     }
 
-    @Test(arguments: [[""], ["", "-sums"]]) func olderFilesUnderANewerLogAreFound(suffixes: [String]) throws {
+    @Test(arguments: [[""], ["", "-sums"]]) func olderTableFileUnderANewerWALIsDetected(suffixes: [String]) throws {
         try write(sets("old"))
         let old = try suffixes.map { try fileContents(table + $0) }
         try write(sets("new"))
@@ -145,7 +145,7 @@ import Testing
         #expect(isMadeAgain(try expectAll("new", in: crashed)))
     }
 
-    @Test func aFrameThatChangesWhileTheReplicaRunsIsNoAnswer() throws {
+    @Test func walFrameCorruptedAtRuntimeIsNeverServed() throws {
         let crashed = try crashAfter(sets("new"))
         let own = Recorder()
         let replica = try crashed.open(own)
@@ -159,7 +159,7 @@ import Testing
         try expectAll("new", in: crashed)
     }
 
-    @Test func aDamagedIndexOfTheLogBringsNoOldValueBack() throws {
+    @Test func damagedWALIndexNeverServesAnOldValue() throws {
         try write(sets("old"))
         let crashed = try crashAfter(sets("new"))
         let own = Recorder()
@@ -177,7 +177,7 @@ import Testing
         try holder.execute("SELECT 1 FROM state")
     }
 
-    @Test func aBadFrameEndsACheckpointBeforeItsFirstWrite() throws {
+    @Test func corruptFrameAbortsACheckpointBeforeItsFirstWrite() throws {
         try write(sets("old"))
         let crashed = try crashAfter(sets("new"))
         let file = try fileContents(crashed.tablePath())
@@ -198,7 +198,7 @@ import Testing
         #expect(isMadeAgain(try expectAll("new", in: crashed)))
     }
 
-    @Test func aDamagedPageEntersNoSnapshot() throws {
+    @Test func damagedPageIsNotCopiedIntoASnapshot() throws {
         try write(sets("new"))
         try flipInIndex("key250", of: table)
         let replica = try replicas.open(recorder)
@@ -208,7 +208,7 @@ import Testing
         #expect(recorder.seen.damages.count == 1)
     }
 
-    @Test(arguments: [false, true]) func aDoubtedSnapshotIsCheckedByItsReplica(isDamaged: Bool) throws {
+    @Test(arguments: [false, true]) func suspectSnapshotIsCheckedByItsReplica(isDamaged: Bool) throws {
         try write(sets("new"))
         if isDamaged { try flipInIndex("key250", of: table) }
         try blessPages(of: table)
@@ -220,7 +220,7 @@ import Testing
         #expect(isMadeAgain(try expectAll("new", in: replicas)) == isDamaged)
     }
 
-    @Test func verifyTellsARunningReplica() throws {
+    @Test func verifyReportsDamageToTheRunningReplica() throws {
         try write(sets("new"))
         try flipInIndex("key250", of: table)
         try blessPages(of: table)
@@ -287,7 +287,7 @@ import Testing
     }
 
     /// A shell can checkpoint while a table is being opened.
-    @Test func aPageThatAShellHasCheckpointedIsNoMismatch() throws {
+    @Test func pageCheckpointedByAShellIsNotAChecksumMismatch() throws {
         try write(sets("new"))
         let file = try fileContents(table)
         let checksums = PageChecksums(PageMap(unknownBytes: UInt64(file.count)))
@@ -300,7 +300,7 @@ import Testing
     }
 
     /// A read past the end of the file is empty on every kernel.
-    @Test(.enabled(if: NonblockingReads.isAvailable)) func anEmptyReadThatMayNotWaitIsNoMismatch() throws {
+    @Test(.enabled(if: NonblockingReads.isAvailable)) func emptyNonblockingReadIsNotAChecksumMismatch() throws {
         try write(sets("new"))
         let file = try fileContents(table)
         let checksums = PageChecksums(PageMap(unknownBytes: UInt64(file.count)))
@@ -331,7 +331,7 @@ import Testing
         #expect(try expectAll("new", in: replicas) == [])
     }
 
-    @Test(arguments: ["missing", "bit", "older"]) func damagedSumsCostOnlyACheck(kind: String) throws {
+    @Test(arguments: ["missing", "bit", "older"]) func damagedChecksumFileOnlyTriggersAnIntegrityCheck(kind: String) throws {
         try write(sets("old"))
         let old = try fileContents(table + "-sums")
         try write(sets("new"))
@@ -348,7 +348,7 @@ import Testing
         #expect(isKept(try expectAll("new", in: replicas)))
     }
 
-    @Test func theFileOfSumsStaysSmall() throws {
+    @Test func checksumFileStaysSmall() throws {
         let value = String(repeating: "v", count: 2 << 20)
         for round in 0..<24 { try write([.write(SetString(key: bytes("long"), value: bytes("\(round)" + value.dropFirst(round))))]) }
         #expect(try fileContents(table + "-sums").count < 80 << 10)
@@ -364,14 +364,14 @@ import Testing
         unlink(table + "-sums")
     }
 
-    @Test func anUpgradedTableGetsItsSumsQuietly() throws {
+    @Test func migratedTableGetsPageChecksumsWithoutNotices() throws {
         try writeAsFormerRelease()
         #expect(try expectAll("new", in: replicas) == [])
         try flipInIndex("key250", of: table)
         #expect(isMadeAgain(try expectAll("new", in: replicas)))
     }
 
-    @Test(arguments: ["0.5.0", "0.6.0", "lost sums"]) func olderDamageIsFoundBeforeAnyAnswer(origin: String) throws {
+    @Test(arguments: ["0.5.0", "0.6.0", "lost sums"]) func damageThatPredatesChecksumsIsFoundAtStartup(origin: String) throws {
         if origin == "0.5.0" { try writeAsFormerRelease() } else { try write(sets("new")) }
         try flipInIndex("key250", of: table)
         if origin == "0.6.0" { try blessPages(of: table, baseKind: 2) } else { unlink(table + "-sums") }
@@ -392,7 +392,7 @@ import Testing
     }
 
     /// SQLite reports a read that fails during its integrity check as damage.
-    @Test func anInterruptionWithinSQLitesOwnCheckIsNoDamage() throws {
+    @Test func interruptedSQLiteIntegrityCheckIsNotReportedAsDamage() throws {
         try write(sets(String(repeating: "v", count: 3000)))
         unlink(table + "-sums")
         var stopping = replicas

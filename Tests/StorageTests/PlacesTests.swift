@@ -52,7 +52,7 @@ import Testing
         if !reason.contains("slot ") { #expect(try sql("SELECT boot FROM identity") == before, "left as it was found") }
     }
 
-    @Test func aNewSegmentTakesTheLowestPositionThatIsFree() throws {
+    @Test func newSegmentTakesTheLowestFreePosition() throws {
         let replica = try filled(through: 17)
         #expect(try sql("SELECT number, position FROM log_segments") == "0|0\n1|1\n2|2\n3|3\n4|4")
         replica.ledger.compact(upTo: Slot(12), durableUpTo: Slot(17))
@@ -66,7 +66,7 @@ import Testing
         #expect(try replicas.open().ledgerState.entries.map(\.slot.rawValue) == Array(18...25))
     }
 
-    @Test func whatWasLyingIsWrittenOverByTheNextLifeToo() throws {
+    @Test func compactedRowsAreOverwrittenAcrossRestarts() throws {
         var number: UInt64 = 1
         var last: UInt64 = 17
         try filled(through: last).close()
@@ -85,7 +85,7 @@ import Testing
         #expect(try sql("SELECT max(slot) FROM log") == "\(last)")
     }
 
-    @Test func longRowsAtEverOtherPlacesDoNotSpreadTheLog() throws {
+    @Test func longRowsAtShiftingPositionsDoNotFragmentTheLog() throws {
         var limits = Self.limits()
         limits.slotsPerLogSegment = 256
         let replicas = Replicas(limits: limits)
@@ -102,7 +102,7 @@ import Testing
         #expect(try #require(Int(filled)) >= 60)
     }
 
-    @Test func readsGoAcrossSegmentsAndStopAtWhatIsOnlyLeftOver() throws {
+    @Test func readsCrossSegmentsAndStopAtLeftoverRows() throws {
         let replica = try reused()
         #expect(try sql("SELECT place, slot FROM log_rows WHERE place < 4") == "0|20\n1|21\n2|2\n3|3")
         #expect(read(replica, 14, 21) == Array(14...21))
@@ -127,7 +127,7 @@ import Testing
         #expect(try sql("SELECT slot FROM log WHERE slot > 4 ORDER BY slot") == "5\n7\n13\n30")
     }
 
-    @Test func aWriteOfWhatIsGivenUpChangesNothing() throws {
+    @Test func writeToCompactedSlotsChangesNothing() throws {
         let replica = try reused()
         let before = try sql("SELECT place, slot, checksum FROM log_rows; SELECT * FROM log_segments")
         replica.ledger.commit(LedgerWrite(number: 3, entries: [set(4, "a", "late"), set(13, "a", "late")]))
@@ -142,7 +142,7 @@ import Testing
         ("DELETE FROM log_rows WHERE slot = 2; UPDATE log_rows SET place = 2 WHERE slot = 21", "slot 22"),
         ("DELETE FROM log_rows WHERE slot IN (2, 3, 4, 5); UPDATE log_rows SET place = 5 WHERE slot = 21", "slot 21"),
     ])
-    func anAcceptedRowIsNeverTakenForOneThatIsLeftOver(damage: String, reason: String) throws {
+    func damagedAcceptedRowIsNeverMistakenForALeftover(damage: String, reason: String) throws {
         try reused().close()
         // A crash leaves no mark of where the log ends.
         try FileManager.default.removeItem(atPath: replicas.ledgerPath + "-end")
@@ -150,7 +150,7 @@ import Testing
         try expectRefusal(reason)
     }
 
-    @Test func aCleanStopProvesOnlyWhatLiesBeyondTheLogsEnd() throws {
+    @Test func cleanStopExcusesDamageOnlyBeyondTheLogsEnd() throws {
         try reused().close()
         _ = try sql("UPDATE log_rows SET stamp = 0 WHERE slot = 3")
         try replicas.open().close()
@@ -165,7 +165,7 @@ import Testing
         "UPDATE log_places SET segment_slots = 5", "UPDATE log_places SET segment_slots = 0", "UPDATE log_places SET checksum = 0",
         "DELETE FROM log_places",
     ])
-    func whereTheRowsLieIsVouchedFor(damage: String) throws {
+    func corruptSegmentIndexIsDetected(damage: String) throws {
         try reused().close()
         #expect(replicas.ledgerFindings.map(\.severity) == [.intact])
         _ = try sql(damage)
@@ -175,7 +175,7 @@ import Testing
         try expectRefusal("the index of the log's segments is not what this program wrote")
     }
 
-    @Test func rowsInWrongPlacesAreSaid() throws {
+    @Test func verificationReportsMisplacedRows() throws {
         try reused().close()
         _ = try sql("DELETE FROM log_rows WHERE slot = 2; UPDATE log_rows SET place = 2 WHERE slot = 21")
         let findings = replicas.ledgerFindings
@@ -184,7 +184,7 @@ import Testing
     }
 
     /// A changed row that is chosen is dropped like any other damaged one, together with all rows before it.
-    @Test func aChosenRowThatIsNotInItsPlaceIsGivenUp() throws {
+    @Test func misplacedChosenRowIsCompactedAway() throws {
         let replica = try reused()
         replica.ledger.compact(upTo: .none, durableUpTo: Slot(17))
         _ = try sql("UPDATE log_rows SET slot = 11 WHERE slot = 15")
@@ -195,7 +195,7 @@ import Testing
     }
 
     /// After a follower was away for long, the log is long. Once the follower has caught up, the file has to shrink again.
-    @Test func afterALongTailTheFileIsShortAgain() throws {
+    @Test func ledgerFileShrinksAfterALongTailIsCompacted() throws {
         let value = String(repeating: "x", count: 60_000)
         let replica = try replicas.open(recorder)
         let entries = [opening] + (2...300).map { set($0, "a", value) }
@@ -237,7 +237,7 @@ import Testing
     }
 
     /// A busy log overwrites its old rows. Once the log is idle, they only take up space.
-    @Test func aRestingLogKeepsFewOldRows() throws {
+    @Test func idleLogKeepsFewLeftoverRows() throws {
         let replica = try replicas.open(recorder)
         let entries = [opening] + (2...260).map { set($0, "a", "b") }
         replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(260)))
@@ -263,7 +263,7 @@ import Testing
         #expect(try #require(Int(used)) < 150)
     }
 
-    @Test func aFileKeepsItsSizeOfSegments() throws {
+    @Test func existingLedgerKeepsItsSegmentSize() throws {
         try filled(through: 9).close()
         var other = replicas
         other.limits.slotsPerLogSegment = 1024
@@ -273,7 +273,7 @@ import Testing
         #expect(try sql("SELECT * FROM log_segments") == "0|0\n1|1\n2|2\n3|3")
     }
 
-    @Test func aLedgerWithoutPlacesGetsThem() throws {
+    @Test func ledgerWithoutSegmentsIsMigrated() throws {
         let entries = log(through: 2100)
         let first = try replicas.open(recorder)
         first.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: entries, chosenUpTo: Slot(2090)))
@@ -297,7 +297,7 @@ import Testing
     }
 
     /// The upgrade must not give a valid checksum to a promise that was changed before.
-    @Test func anOlderLedgerThatIsDamagedStaysSo() throws {
+    @Test func migrationDoesNotHideDamageInAnOlderLedger() throws {
         try filled(through: 9).close()
         try replicas.beforePlaces()
         _ = try sql("UPDATE acceptor SET promise_round = promise_round + 1")

@@ -23,7 +23,7 @@ import Testing
 
     private func keyCount() throws -> String { try shell(replicas.linkPath, "SELECT count(*) FROM strings") }
 
-    @Test func thePathLeadsToATableThatWasRebuilt() throws {
+    @Test func tableLinkPointsToTheRebuiltTable() throws {
         try open(applying: log(through: 4)).close()
         unlink(replicas.tablePath())
         try replicas.open().close()
@@ -38,20 +38,20 @@ import Testing
         #expect(try keyCount() == "3")
     }
 
-    @Test func aReplicaWhoseFilesWereEmptiedIsNotTakenForANewOne() throws {
+    @Test func replicaWithEmptiedFilesIsNotMistakenForANewOne() throws {
         try open(applying: log(through: 4)).close()
         for path in [replicas.ledgerPath, replicas.tablePath()] { truncate(path, 0) }
         #expect(throws: StorageError.self) { _ = try replicas.open() }
     }
 
-    @Test func aStoppedCopyIsReadWithoutMakingItsIndex() throws {
+    @Test func readingAStoppedTableCreatesNoShmFile() throws {
         try open(applying: log(through: 4)).close()
         unlink(replicas.tablePath() + "-shm")
         #expect(try StoredTable(path: replicas.tablePath()).keyCount == 3)
         #expect(!FileManager.default.fileExists(atPath: replicas.tablePath() + "-shm"))
     }
 
-    @Test func aCopyInThePlaceOfTheLinkIsKeptUnderAnotherName() throws {
+    @Test func regularFileAtTheLinksPathIsKeptUnderAnotherName() throws {
         mkdir(replicas.path, 0o755)
         _ = try shell(replicas.linkPath, "CREATE TABLE mine AS SELECT 7")
         try open(applying: log(through: 4)).close()
@@ -59,7 +59,7 @@ import Testing
         #expect(try shell(replicas.linkPath + ".copy1", "SELECT * FROM mine") == "7")
     }
 
-    @Test func aClosedFileHasAllWritesAndWhatAReaderNeeds() throws {
+    @Test func closeLeavesAnEmptyWALAndAShmFile() throws {
         try open(applying: log(through: 4)).close()
         for path in [replicas.ledgerPath, replicas.tablePath()] {
             #expect(FileManager.default.contents(atPath: path + "-wal")?.isEmpty == true)
@@ -99,7 +99,7 @@ import Testing
         #expect(try files.map { try shell($0.0, names) } == before)
     }
 
-    @Test func anIndexThatOnlyTheShellKnowsEndsNoLedger() throws {
+    @Test func indexOnAShellOnlyFunctionDoesNotStopTheLedger() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         defer { replica.close() }
@@ -116,7 +116,7 @@ import Testing
         #expect(try shell(replicas.linkPath, "EXPLAIN QUERY PLAN " + query).contains("(key>? AND key<?)"))
     }
 
-    @Test func aShortPauseWritesABatchButOnlyAFewTimesUnderLoad() throws {
+    @Test func shortPausesFlushOnlyAFewBatchesUnderLoad() throws {
         var replicas = replicas
         replicas.limits.tune(forReplicaCount: 1)
         let replica = try replicas.open()
@@ -141,7 +141,7 @@ import Testing
         }
     }
 
-    @Test func aKilledTableHasTheQueryForItsMissingWrites() throws {
+    @Test func freshnessViewGivesTheQueryForWritesMissingAfterAKill() throws {
         let replica = try open(applying: log(through: 3))
         defer { replica.close() }
         replicas.executor.runDelayed()
@@ -152,7 +152,7 @@ import Testing
         #expect(try shell(killed.ledgerPath, "SELECT key FROM (\(query))") == "late")
     }
 
-    @Test func thatQueryIncludesAnUndecidedTransaction() throws {
+    @Test func freshnessQueryIncludesAnUndecidedTransaction() throws {
         let part = Transaction(conditions: [], commands: [.mutation(.request("SET k 1"))])
         let request = PrepareRequest(
             id: TransactionID(number: 1, coordinator: 7), participants: ["a", "b"], mayWait: false, transaction: part)

@@ -12,7 +12,7 @@ import Testing
 /// A table caches the boundaries that writes to a sorted set search. The reference table has no cache.
 @Suite struct RankCacheTests {
     /// The smallest cache holds nothing, and the next one evicts all the time.
-    @Test(arguments: [0, 12_000, 8 << 20]) func aCacheOfAnySizeLeavesTheReferencesElements(cachedBytesMax: Int) throws {
+    @Test(arguments: [0, 12_000, 8 << 20]) func rankCacheOfAnySizeMatchesTheReferenceTable(cachedBytesMax: Int) throws {
         var random = SplitMix64(seed: UInt64(cachedBytesMax))
         var reference = ReferenceTable()
         var replicas = Replicas()

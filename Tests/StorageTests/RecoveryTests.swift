@@ -58,7 +58,7 @@ import Testing
         replica.close()
     }
 
-    @Test func whatAStartLeavesToTheReplicaCountsSharedCommands() throws {
+    @Test func backgroundReplayLimitCountsSharedCommands() throws {
         let first = try replicas.open()
         let entries = [opening] + (2...20).map { entry($0, .shared(Array(repeating: "INCR a", count: 10))) }
         first.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(20)))
@@ -83,7 +83,7 @@ import Testing
 
     /// SQLite notices the damage when it looks up a row.
     @Test(arguments: [16_384, 1])
-    func aTableThatCanNotBeRolledForwardIsMadeAgain(entriesMax: Int) throws {
+    func tableThatCannotBeRolledForwardIsRebuilt(entriesMax: Int) throws {
         try fill(through: 30, applied: 5)
         let page = try #require(
             UInt64(
@@ -107,7 +107,7 @@ import Testing
         #expect(recorder.seen.failures.isEmpty)
     }
 
-    @Test func whatIsNotKnownToBeChosenIsNotApplied() throws {
+    @Test func recoveryAppliesOnlyChosenEntries() throws {
         let first = try replicas.open()
         first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 10), chosenUpTo: Slot(4)))
         first.close()
@@ -116,7 +116,7 @@ import Testing
         #expect(second.ledgerState.entries == Array(log(through: 10)[4...]))
     }
 
-    @Test func theTableMayKnowMoreToBeChosenThanTheLedger() throws {
+    @Test func recoveryTakesTheChosenIndexFromATableThatIsAhead() throws {
         let first = try replicas.open()
         first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 10), chosenUpTo: Slot(4)))
         first.table.apply(Array(log(through: 7)))
@@ -127,7 +127,7 @@ import Testing
         #expect(second.ledgerState.entries == Array(log(through: 10)[7...]))
     }
 
-    @Test func aMissingTableIsMadeAgainUnderANewName() throws {
+    @Test func missingTableIsRebuiltUnderANewName() throws {
         try fill(through: 30, applied: 30)
         try FileManager.default.removeItem(atPath: replicas.tablePath())
         let recorder = Recorder()
@@ -165,7 +165,7 @@ import Testing
         #expect(try StoredTable(path: replicas.tablePath()).keyCount == 29)
     }
 
-    @Test func aLedgerThatEndsBeforeItsTableDoesNotVote() throws {
+    @Test func ledgerThatEndsBeforeItsTablePreventsStartup() throws {
         try fill(through: 20, applied: 20)
         let older = try Data(contentsOf: URL(fileURLWithPath: replicas.ledgerPath))
         let replica = try replicas.open()
@@ -180,7 +180,7 @@ import Testing
     }
 
     /// A single flipped bit in SQLite's text of the schema makes the program's statements fail.
-    @Test func aLedgerWithAnotherSchemaIsMadeAgain() throws {
+    @Test func ledgerWithACorruptSchemaIsRebuilt() throws {
         try fill(through: 30, applied: 5)
         _ = try shell(replicas.ledgerPath, "ALTER TABLE acceptor RENAME COLUMN chosen_up_to TO chosen_up_tn")
         let recorder = Recorder()
@@ -194,7 +194,7 @@ import Testing
         "UPDATE identity SET boot = -1", "DELETE FROM identity", "UPDATE identity SET incarnation = 'x'", "UPDATE acceptor SET stage = 9",
         "DELETE FROM acceptor", "UPDATE configurations SET incarnation = 'x'", "DELETE FROM migrations",
     ])
-    func aRowThatNobodyWroteDoesNotVote(change: String) throws {
+    func invalidLedgerRowPreventsStartup(change: String) throws {
         try fill(through: 30, applied: 5)
         _ = try shell(
             replicas.ledgerPath,
@@ -209,7 +209,7 @@ import Testing
         ("UPDATE state SET incarnation = 'x'", "state"), ("UPDATE state SET applied_up_to = 7", "state"),
         ("UPDATE state SET time = time + (1 << 41)", "state"), ("UPDATE state SET node = 'dc3'", "damaged"),
     ])
-    func aTableWithARowThatNobodyWroteIsMadeAgain(change: String, said: String) throws {
+    func tableWithAnInvalidStateRowIsRebuilt(change: String, said: String) throws {
         try fill(through: 30, applied: 5)
         _ = try shell(replicas.tablePath(), change)
         let recorder = Recorder()
@@ -220,7 +220,7 @@ import Testing
     }
 
     /// The missing row was chosen, so a peer has it. To vote, the replica only needs to know that the slot was chosen.
-    @Test func aGapBelowTheChosenSlotIsMadeGoodByAPeer() throws {
+    @Test func gapBelowTheChosenIndexIsLeftToAPeer() throws {
         try fill(through: 30, applied: 5)
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 20")
         let recorder = Recorder()
@@ -253,7 +253,7 @@ import Testing
         #expect(throws: StorageError.self) { _ = try foreign.open() }
     }
 
-    @Test func aTableOfAnotherLifeIsNotUsed() throws {
+    @Test func tableOfAnotherIncarnationIsNotUsed() throws {
         try fill(through: 3, applied: 3)
         let other = Replicas()
         try other.open(incarnation: 0xDEF).close()
@@ -275,7 +275,7 @@ import Testing
     }
 
     /// A release with more features may use the same file format.
-    @Test func aGroupThatUsesMoreThanThisProgramKnowsIsRefused() throws {
+    @Test func unknownFeatureLevelPreventsStartup() throws {
         try fill(through: 3, applied: 3)
         let before = try shell(replicas.ledgerPath, "SELECT boot FROM identity")
         _ = try shell(replicas.ledgerPath, "INSERT INTO replicated_settings VALUES (3, 99, 4096, '0.9.0')")
@@ -313,7 +313,7 @@ import Testing
         #expect(try shell(replicas.ledgerPath, "PRAGMA journal_mode; SELECT count(*) FROM sqlite_schema") == "delete\n1")
     }
 
-    @Test func aSecondProcessIsRefusedByName() throws {
+    @Test func directoryLockErrorNamesTheHoldingProcess() throws {
         let lock = try NodeDirectoryLock(directory: replicas.directory.path)
         let error = #expect(throws: StorageError.self) { _ = try NodeDirectoryLock(directory: replicas.directory.path) }
         #expect(error?.kind == .inUse)

@@ -62,13 +62,13 @@ import Testing
         #expect(Set(origins).count == 1)
     }
 
-    @Test func nothingIsRestoredOverAnything() throws {
+    @Test func restoreIntoANonEmptyDirectoryIsRefused() throws {
         let file = try backup()
         let error = #expect(throws: StorageError.self) { try ReplicaRestore.restore(file, to: directory(source), random: { 1 }) }
         #expect(error?.description.contains("is not empty") == true)
     }
 
-    @Test func halfARestoreIsClearedAndNothingElse() throws {
+    @Test func cleanupRemovesOnlyAnUnfinishedRestoresFiles() throws {
         let node = source.directory.path
         let files = FileManager.default
         func make(_ file: String) throws {
@@ -87,7 +87,7 @@ import Testing
         #expect(!UnfinishedRestoreMarker.exists(in: node))
     }
 
-    @Test func aSpoiledBackupIsRefused() throws {
+    @Test func corruptBackupIsRefused() throws {
         let file = try backup()
         _ = try shell(file, "UPDATE key_values SET value = 'x' WHERE id = 3")
         let fresh = Replicas()
@@ -109,7 +109,7 @@ import Testing
             ("UPDATE sessions SET last_stamp = 1", "session"), ("DELETE FROM key_values WHERE id = 3", "has 18 keys"),
             ("PRAGMA ignore_check_constraints = ON; UPDATE state SET id = 5", "the state row"),
         ])
-    func eachDamageOfATableIsSaid(damage: String, line: String) throws {
+    func verificationReportsEachKindOfTableDamage(damage: String, line: String) throws {
         _ = try backup()
         #expect(source.tableFindings.map(\.severity) == [.intact])
         _ = try shell(source.tablePath(), damage)
@@ -118,7 +118,7 @@ import Testing
         #expect(found.contains { $0.message.contains(line) }, "\(found)")
     }
 
-    @Test func aWitnessHasNoRowsAndItsTableIsNoSnapshot() throws {
+    @Test func restoredWitnessHasNoRowsAndCannotServeAsABackup() throws {
         let (file, witness, full, other) = (try backup(), Replicas(), Replicas(), Replicas())
         let place = try ReplicaDirectory(nodeDirectory: witness.directory.path, owner: witness.owner, createsReplicaAsWitness: true)
         let origin = try ReplicaRestore.restore(file, to: place, random: { 1 })

@@ -23,7 +23,7 @@ import Testing
         #expect(ids.count { hints.probableRowID(of: hash(~$0)) != nil } < 3000, "absent keys rarely cost a read")
     }
 
-    @Test func keysThatComeAndGoLeaveTheOthersTheirHints() {
+    @Test func shortLivedKeysDoNotEvictOtherKeysHints() {
         var hints = RowIDHints()
         hints.adapt(to: demand(keys: 1000, largestID: 50_000, bytes: 1 << 20))
         for id in 1...50_000 as ClosedRange<UInt64> {
@@ -33,7 +33,7 @@ import Testing
         #expect((1...1000 as ClosedRange<UInt64>).count { hints.probableRowID(of: hash($0)) == $0 } > 980)
     }
 
-    @Test func aGrowingTableAndAFallingLimitRarelyLoseTheHints() {
+    @Test func hintsAreRarelyRebuiltAsTheTableGrowsOrTheLimitFalls() {
         var hints = RowIDHints()
         for keys in stride(from: 1000, through: 10_000_000 as UInt64, by: 1000) { hints.adapt(to: demand(keys: keys, bytes: 20 << 20)) }
         #expect(hints.layoutNumber < 30)
@@ -45,7 +45,7 @@ import Testing
         #expect(hints.layoutNumber < 60)
     }
 
-    @Test(arguments: [(1 << 20, true), (100_000, false)]) func oneScanFollowsManyLookUpsIfAllKeysFit(bytes: Int, fits: Bool) {
+    @Test(arguments: [(1 << 20, true), (100_000, false)]) func manyMissesTriggerOneHintScanIfAllKeysFit(bytes: Int, fits: Bool) {
         var hints = RowIDHints()
         hints.adapt(to: demand(keys: 50_000, bytes: bytes))
         let scans = (1...5000).filter { _ in
@@ -55,7 +55,7 @@ import Testing
         #expect(scans == (fits ? [1024] : []))
     }
 
-    @Test func aScanNamesEachKeyOnce() throws {
+    @Test func hintScanReturnsEachKeyOnce() throws {
         let table = try DrivenTable()
         let keys = (1...1500).map { String(repeating: "k", count: 500) + "\($0)" }
         for key in keys { table.write("SET \(key) value") }

@@ -11,14 +11,14 @@ import Testing
             ("CREATE TABLE t (b)", .other), ("CREATE VIEW own AS SELECT a FROM gone; ALTER TABLE t RENAME TO u", .other),
             ("SELECT b FROM t", .damaged), ("SELECT a FROM u", .damaged), ("INSERT INTO t (b) VALUES (1)", .damaged),
         ] as [(String, StorageError.Kind)])
-    func onlyAChangedSchemaIsDamage(sql: String, kind: StorageError.Kind) {
+    func onlyMissingTablesAndColumnsCountAsDamage(sql: String, kind: StorageError.Kind) {
         let error = #expect(throws: StorageError.self) {
             try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0).execute("CREATE TABLE t (a); " + sql)
         }
         #expect(error?.kind == kind)
     }
 
-    @Test func aNewerFileWithUnknownSyntaxIsNoDamage() throws {
+    @Test func unknownSyntaxInANewerFileIsReportedAsANewerVersion() throws {
         let replicas = Replicas()
         try replicas.open().close()
         _ = try shell(replicas.ledgerPath, "INSERT INTO migrations VALUES (999, 'V0999_x', 'ab', '', '9.0.0'); PRAGMA user_version = 999")

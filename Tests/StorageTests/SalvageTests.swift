@@ -27,7 +27,7 @@ import Testing
     private func names(_ keys: TableLosses.KeyTally) -> Set<String> { Set(keys.exampleNames.map { String(decoding: $0, as: UTF8.self) }) }
     private func missing(in rows: [String: String]) -> Set<String> { Set(specimen.rows.keys).subtracting(rows.keys) }
 
-    @Test func aSoundTableLosesNothingAndItsFreePagesStayOut() throws {
+    @Test func salvageOfAnIntactTableLosesNothingAndSkipsFreePages() throws {
         try #require(specimen.file.range(of: Data("gone:".utf8)) != nil)
         let (losses, rows) = try salvage(specimen.file)
         #expect(rows == specimen.rows)
@@ -36,14 +36,14 @@ import Testing
 
     /// The pages are the header, the pointer map, both, `migrations`, the roots of the keys and of their index, and several of these
     /// together.
-    @Test(arguments: [[1], [2], [1, 2], [3], [5], [6], [1, 2, 3, 5]]) func pagesWithoutKeysCostNoKey(pages: [Int]) throws {
+    @Test(arguments: [[1], [2], [1, 2], [3], [5], [6], [1, 2, 3, 5]]) func losingPagesWithoutRowsLosesNoKey(pages: [Int]) throws {
         let (losses, rows) = try salvage(pages.reduce(into: specimen.file) { $0.resetBytes(in: SalvageSpecimen.page($1)) })
         #expect(rows == specimen.rows)
         #expect(losses.lostKeys.count == 0)
         #expect(!losses.mayHaveOutdatedValues)
     }
 
-    @Test func aLostLeafCostsItsKeysAndNamesThem() throws {
+    @Test func lostLeafLosesItsKeysAndReportsTheirNames() throws {
         let (losses, rows) = try salvage(zeroed(try specimen.page(with: "key:100new")))
         #expect(missing(in: rows).contains("key:100"))
         #expect(names(losses.lostKeys) == missing(in: rows))
@@ -51,7 +51,7 @@ import Testing
         #expect(losses.isLostKeyCountExact)
     }
 
-    @Test func aLostLeafHidesNoOlderOne() throws {
+    @Test func outdatedLeafIsReportedDespiteALostLeaf() throws {
         let older = try specimen.page(with: "key:250new")
         var file = zeroed(try specimen.page(with: "key:380new"))
         file[older] = specimen.older[older]
@@ -65,7 +65,7 @@ import Testing
     }
 
     @Test(arguments: [("key:100new", "key:100"), ("middle of long", "long"), ("middle of field", "hash")])
-    func aBadBitCostsOneKey(text: String, key: String) throws {
+    func bitFlipLosesOnlyOneKey(text: String, key: String) throws {
         var file = specimen.file
         file[try #require(file.range(of: Data(text.utf8))).lowerBound] ^= 1
         let (losses, rows) = try salvage(file)
@@ -74,7 +74,7 @@ import Testing
         #expect(!losses.mayHaveOutdatedValues)
     }
 
-    @Test func aBadBitInTheIndexBesideABadRowCostsNoFurtherKey() throws {
+    @Test func bitFlipInTheIndexNextToABadRowLosesNoOtherKey() throws {
         var file = specimen.file
         file[try #require(file.range(of: Data("key:100new".utf8))).lowerBound] ^= 1
         for range in file.ranges(of: Data("key:102".utf8)) where [2, 10].contains(file[range.lowerBound / 4096 * 4096]) {
@@ -85,7 +85,7 @@ import Testing
         #expect(names(losses.lostKeys) == ["key:100"])
     }
 
-    @Test(arguments: [0, 1]) func ofSeveralReplicasTheOneThatLosesLeastIsTaken(ruined: Int) throws {
+    @Test(arguments: [0, 1]) func salvagePicksTheReplicaThatLosesLeast(ruined: Int) throws {
         let folders = [TemporaryDirectory(), TemporaryDirectory()]
         for (index, folder) in folders.enumerated() {
             let file = zeroed(index == ruined ? try specimen.page(with: "key:100new") : SalvageSpecimen.page(6))
@@ -112,7 +112,7 @@ import Testing
         #expect(outcome.losses == TableLosses())
     }
 
-    @Test func aReplicaThatIsBehindGivesNoOutdatedValueUntold() throws {
+    @Test func valuesFromALaggingReplicaAreReportedAsPossiblyStale() throws {
         let paths = [directory.path + "/damaged.sqlite", directory.path + "/behind.sqlite"]
         for (path, file) in zip(paths, [zeroed(try specimen.page(with: "key:100new")), specimen.older]) {
             try file.write(to: URL(fileURLWithPath: path))
@@ -126,7 +126,7 @@ import Testing
         #expect(changed.isDisjoint(with: ["key:101", "gone:1"]))
     }
 
-    @Test func withoutItsStateATableStandsAtItsLastWrite() throws {
+    @Test func tableWithoutAStateRowGetsTheSlotOfItsLastWrite() throws {
         let (losses, rows) = try salvage(zeroed(SalvageSpecimen.page(4)))
         #expect(rows == specimen.rows)
         #expect(try StoredTable(path: saved).appliedUpTo == specimen.slot)
@@ -143,14 +143,14 @@ import Testing
         #expect(rows["key:101"] == nil)
     }
 
-    @Test func aCutFileCountsWhatItLacks() throws {
+    @Test func truncatedFileReportsItsLostKeyCount() throws {
         let (losses, rows) = try salvage(specimen.file.prefix(try specimen.page(with: "key:100new").upperBound + 100))
         #expect(rows["key:100"] != nil)
         #expect(losses.lostKeys.count == missing(in: rows).count)
         #expect(losses.lostKeys.exampleNames.count <= TableLosses.KeyTally.exampleNamesMax)
     }
 
-    @Test func theWriteAheadLogCountsUpToItsLastCommit() throws {
+    @Test func salvageAppliesTheWALUpToItsLastCommit() throws {
         #expect(try salvage(specimen.older, log: specimen.log).rows == specimen.rows)
         let torn = try salvage(specimen.older, log: specimen.log.prefix(10_000))
         #expect(torn.rows["key:101"] != nil)

@@ -11,7 +11,7 @@ import Testing
         func add(_ number: Int) { state.withLock { $0.append(number) } }
     }
 
-    @Test func workIsDoneInOrderAndBeforeTheEnd() throws {
+    @Test func workRunsInOrderAndFinishesBeforeStop() throws {
         let thread = try SerialThread(name: "test")
         let numbers = Numbers()
         for number in 0..<10_000 { thread.enqueue { numbers.add(number) } }
@@ -19,7 +19,7 @@ import Testing
         #expect(numbers.all == Array(0..<10_000))
     }
 
-    @Test func delayedWorkComesInTheOrderOfItsTimes() throws {
+    @Test func delayedWorkRunsInDeadlineOrder() throws {
         let thread = try SerialThread(name: "test")
         let numbers = Numbers()
         let done = DispatchSemaphore(value: 0)
@@ -38,7 +38,7 @@ import Testing
         #expect(numbers.all == [0, 1, 2, 3])
     }
 
-    @Test func whatIsNotDueIsDroppedAtTheEnd() throws {
+    @Test func stopDropsWorkThatIsNotYetDue() throws {
         let thread = try SerialThread(name: "test")
         let numbers = Numbers()
         thread.enqueue(after: .milliseconds(3_600_000)) { numbers.add(1) }

@@ -12,7 +12,7 @@ import Testing
 @Suite struct ShellTests {
     let replicas = Replicas()
 
-    @Test func shellsThatComeAndGoTakeNothingWithThem() throws {
+    @Test func shellSessionsDoNotDeleteTheWAL() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         var last: UInt64 = 0
@@ -55,7 +55,7 @@ import Testing
         reader.waitUntilExit()
     }
 
-    @Test func theViewsReadLikeText() throws {
+    @Test func viewsShowLogAndKeysAsReadableText() throws {
         let replica = try replicas.open()
         let entries = [
             opening, set(2, "greeting", "hello"), entry(3, .write(Increment(key: bytes("größe"), by: 5))),
@@ -84,7 +84,7 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT session, node_id, answered_below FROM open_sessions") == "000100000000002a|1|2")
     }
 
-    @Test func elementsReadLikeText() throws {
+    @Test func viewsShowElementsAsReadableText() throws {
         let replica = try replicas.open()
         let second = try #require(Database(2))
         let changes: [Mutation] = [
@@ -112,7 +112,7 @@ import Testing
                 == "0")
     }
 
-    @Test func theFilesSayWhatTheyAre() throws {
+    @Test func filesHaveTheExpectedPragmasAndApplicationIDs() throws {
         try replicas.open().close()
         for (path, version) in [(replicas.ledgerPath, 16), (replicas.tablePath(), 25)] {
             let pragmas = "PRAGMA page_size; PRAGMA journal_mode; PRAGMA user_version; PRAGMA auto_vacuum"

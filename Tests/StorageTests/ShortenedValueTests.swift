@@ -19,7 +19,7 @@ import Testing
     @Test(arguments: [
         ("SET key# VALUE", "GET key7"), ("SET key# VALUE EX 9000", "GET key7"), ("HSET hash field# VALUE", "HGET hash field7"),
     ])
-    func aMuchShorterValueGivesItsSpaceUp(write: String, read: String) throws {
+    func muchShorterValueFreesItsPages(write: String, read: String) throws {
         func commands(_ value: String) -> [String] {
             (1...Self.count).map { write.replacing("#", with: "\($0)").replacing("VALUE", with: value) }
         }

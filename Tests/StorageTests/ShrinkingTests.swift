@@ -55,7 +55,7 @@ import Testing
     }
 
     /// The last process ended while it was returning all free pages in one step.
-    @Test func aFileGetsItsUsualModeBack() throws {
+    @Test func incrementalVacuumModeIsRestoredAtStartup() throws {
         let replicas = makeReplicas(freePagesKept: 1024)
         try replicas.open().close()
         try run("/usr/bin/env", ["sqlite3", replicas.tablePath(), "PRAGMA auto_vacuum = FULL"])
@@ -67,7 +67,7 @@ import Testing
     }
 
     /// Without free pages, the next rows would extend the file again.
-    @Test func aFewFreePagesStay() throws {
+    @Test func fewFreePagesAreKeptForReuse() throws {
         let replicas = makeReplicas(freePagesKept: 1024)
         let replica = try replicas.open()
         fill(replicas, replica)
@@ -77,7 +77,7 @@ import Testing
     }
 
     /// The last process ended before it had returned all pages, and nobody has written since.
-    @Test func aStartGoesOnWithIt() throws {
+    @Test func shrinkingResumesAfterARestart() throws {
         var replicas = makeReplicas(freePagesKept: 1024)
         let replica = try replicas.open()
         fill(replicas, replica)

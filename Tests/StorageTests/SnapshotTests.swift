@@ -91,7 +91,7 @@ import Testing
 
     /// The replica joined as a learner, became a voter, and then turned out to have lost its state. Its old snapshot still names it as a
     /// learner, and must not make it a member again.
-    @Test func anOwnSnapshotGivesNoPlaceBack() throws {
+    @Test func ownSnapshotDoesNotRestoreLostMembership() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
         let learner = Configuration.Member(node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 0xABC), isVoter: false)
@@ -108,7 +108,7 @@ import Testing
         again.close()
     }
 
-    @Test func aTableBelowWhatIsAskedForOffersNothing() throws {
+    @Test func tableBehindTheRequestedSlotOffersNoSnapshot() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
         replica.snapshots.findOrMakeSnapshot(atLeast: Slot(21), mustBeNew: false)
@@ -116,7 +116,7 @@ import Testing
         replica.close()
     }
 
-    @Test func onlySoManyAreKept() throws {
+    @Test func onlyTheNewestSnapshotsAreKept() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
         for slot: UInt64 in 21...25 {
@@ -131,7 +131,7 @@ import Testing
         replica.close()
     }
 
-    @Test func anInstalledSnapshotTakesTheTablesPlace() throws {
+    @Test func installedSnapshotReplacesTheTable() throws {
         let (sent, received) = (Recorder(), Recorder())
         let from = try filled(source, through: 40, sent, value: String(repeating: "v", count: 30_000))
         let to = try receiver.open(received, incarnation: 0xDEF)
@@ -159,7 +159,7 @@ import Testing
         #expect(receiver.tableFindings.map(\.severity) == [.intact])
     }
 
-    @Test func rowsOfTheLogBehindItAreApplied() throws {
+    @Test func logEntriesAfterTheSnapshotAreReplayedOnInstall() throws {
         let (sent, received) = (Recorder(), Recorder())
         let from = try filled(source, through: 20, sent)
         let to = try receiver.open(received, incarnation: 0xDEF)
@@ -194,7 +194,7 @@ import Testing
         from.close()
     }
 
-    @Test func aTransferGoesOnInTheNextLife() throws {
+    @Test func transferResumesAfterARestart() throws {
         let sent = Recorder()
         let from = try filled(source, through: 200, sent, value: String(repeating: "v", count: 30_000))
         from.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
@@ -217,7 +217,7 @@ import Testing
         from.close()
     }
 
-    @Test(arguments: [true, false]) func aSpoiledSnapshotIsRefusedAndGone(isHashKept: Bool) throws {
+    @Test(arguments: [true, false]) func corruptSnapshotIsRefusedAndDeleted(isHashKept: Bool) throws {
         let (sent, received) = (Recorder(), Recorder())
         let from = try filled(source, through: 20, sent)
         from.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
@@ -244,7 +244,7 @@ import Testing
         from.close()
     }
 
-    @Test func aSnapshotThatTheReceiversDiskHasChangedIsRefused() throws {
+    @Test func snapshotCorruptedOnTheReceiversDiskIsRefused() throws {
         let (sent, received) = (Recorder(), Recorder())
         let from = try filled(source, through: 200, sent, value: String(repeating: "v", count: 30_000))
         let to = try receiver.open(received, incarnation: 0xDEF)
@@ -281,7 +281,7 @@ import Testing
         from.close()
     }
 
-    @Test func aSnapshotThatTheDiskHasChangedIsNotServed() throws {
+    @Test func snapshotCorruptedOnDiskIsNotServed() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
         replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
@@ -334,7 +334,7 @@ import Testing
         #expect(recorder.seen.failures == [])
     }
 
-    @Test func aSnapshotStandsAtTheSlotThatWasAnnounced() throws {
+    @Test func snapshotContainsExactlyTheAnnouncedSlot() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder, value: String(repeating: "v", count: 150_000))
         defer { replica.close() }
@@ -348,7 +348,7 @@ import Testing
         #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.intact])
     }
 
-    @Test func aCheckpointSaysWhatTheTableHoldsDurably() throws {
+    @Test func checkpointReportsTheTablesDurableSlot() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
         #expect(recorder.seen.durableUpTo == [])

@@ -13,7 +13,7 @@ import Testing
         ReplicaIdentity(node: NodeID(rawValue: node), incarnation: Incarnation(rawValue: .max), boot: Boot(count: count, number: number))
     }
 
-    @Test func everyStartIsKeptBeforeAnybodyHearsOfIt() throws {
+    @Test func bootIsDurableOnceTheLedgerIsOpen() throws {
         // The replica is not closed, as if the process were killed.
         let first = try replicas.open(incarnation: 7)
         #expect(first.ledgerState.starts == [Boot(count: 1, number: 7)])
@@ -22,7 +22,7 @@ import Testing
         #expect(second.ledgerState.identity.boot == Boot(count: 2, number: 8))
     }
 
-    @Test func whatIsRememberedOfPeersIsKept() throws {
+    @Test func peersBootsAndPromisesSurviveARestart() throws {
         let ballot = Ballot(round: 9, node: NodeID(rawValue: 2))
         let memories = [
             PeerMemory(replica: identity(2, count: 5, number: .max), promised: ballot),
@@ -35,7 +35,7 @@ import Testing
         #expect(try replicas.open().ledgerState.peers == memories)
     }
 
-    @Test func anOlderCopyStaysOne() throws {
+    @Test func olderCopyVerdictSurvivesARestart() throws {
         let first = try replicas.open()
         let membership = Membership(stage: .notMember, genesis: [], reporter: NodeID(rawValue: 3))
         first.ledger.commit(LedgerWrite(number: 1, membership: membership))
@@ -45,7 +45,7 @@ import Testing
     }
 
     /// A ledger of release 0.1.0 only counts its boots.
-    @Test func anUpgradedLedgerHoldsWhatItHasCounted() throws {
+    @Test func migratedLedgerKeepsItsLastCountedBoot() throws {
         try replicas.open().close()
         try replicas.open().close()
         try replicas.beforePlaces()
@@ -56,7 +56,7 @@ import Testing
     }
 
     /// With a wrong number, an intact directory would be mistaken for an older copy, or an older copy would go unnoticed.
-    @Test(arguments: ["starts", "peer_starts"]) func aChangedNumberIsFound(table: String) throws {
+    @Test(arguments: ["starts", "peer_starts"]) func corruptBootNumberIsDetected(table: String) throws {
         let first = try replicas.open()
         first.ledger.commit(LedgerWrite(number: 1, peers: [PeerMemory(replica: identity(2, count: 5, number: 6), promised: .zero)]))
         first.close()

@@ -14,7 +14,7 @@ import Testing
     /// The entry of slot n has the time 10 n.
     private func entries(_ mutations: [Mutation]) -> [SlottedEntry] { [opening] + mutations.enumerated().map { entry(UInt64($0 + 2), $1) } }
 
-    @Test(arguments: [false, true]) func theCountsOutlastARestartAndAnUpgrade(isOfEarlierRelease: Bool) throws {
+    @Test(arguments: [false, true]) func ttlCountsSurviveARestartAndAnUpgrade(isOfEarlierRelease: Bool) throws {
         let requests = [
             "SET a 1 PXAT 5000", "SET b 1 PXAT 9000", "SET b 2", "HSETEX h PXAT 900 FIELDS 1 f v", "PEXPIREAT h 3000", "RENAME a c",
             "HSETEX g PXAT 900 FIELDS 1 f v",

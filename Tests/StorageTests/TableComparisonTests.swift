@@ -29,7 +29,7 @@ struct TableComparisonTests {
         return replica
     }
 
-    @Test func oneThatDiffersIsGivenUpAndMadeAgainFromTheLog() throws {
+    @Test func tableThatDiffersFromTheQuorumIsRebuiltFromTheLog() throws {
         try filled { $0 &+ 1 }.close()
         #expect(recorder.seen.damages.first?.contains("differs from what a quorum has at slot 1024") == true)
         #expect(recorder.seen.failures.count == 1)
@@ -41,13 +41,13 @@ struct TableComparisonTests {
         again.close()
     }
 
-    @Test func oneThatIsTheSameGoesOn() throws {
+    @Test func tableThatMatchesTheQuorumIsKept() throws {
         let replica = try filled { $0 }
         #expect(recorder.seen.failures.isEmpty)
         replica.close()
     }
 
-    @Test func aSnapshotThatContradictsAQuorumTakesItsTableWithIt() throws {
+    @Test func snapshotContradictedByAQuorumInvalidatesItsTable() throws {
         let replica = try filled { $0 }
         replica.snapshots.recordVerificationResult(Slot(1024), .contradictedByQuorum)
         #expect(recorder.seen.damages.first?.contains("a snapshot of it has other rows") == true)
@@ -69,7 +69,7 @@ struct TableComparisonTests {
         replica.close()
     }
 
-    @Test func aPeersTableIsACopyUntilAQuorumHasTheSame() throws {
+    @Test func installedTableIsUnverifiedUntilAQuorumMatchesIt() throws {
         let replica = try filled { $0 }
         replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
         let offer = try #require(recorder.seen.offers.last.flatMap { $0 })

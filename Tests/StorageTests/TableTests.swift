@@ -20,7 +20,7 @@ import Testing
         return recorder.seen.answers.last
     }
 
-    @Test func readsSeeWhatIsAppliedAndNotYetCommitted() throws {
+    @Test func readsSeeAppliedButUncommittedEntries() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         replica.table.apply(log(through: 3))
@@ -30,7 +30,7 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "0")
     }
 
-    @Test func whatIsAppliedIsCommittedAfterTheInterval() throws {
+    @Test func appliedEntriesAreCommittedAfterTheInterval() throws {
         let replica = try replicas.open()
         replica.table.apply(log(through: 3))
         replicas.executor.runDelayed()
@@ -41,7 +41,7 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "4")
     }
 
-    @Test func aLargeStepIsWrittenAtOnce() throws {
+    @Test func fullBatchesAreWrittenImmediately() throws {
         var replicas = replicas
         replicas.limits.entriesPerBatchMax = 100
         let replica = try replicas.open()
@@ -49,7 +49,7 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "200")
     }
 
-    @Test func manyOverwritesAreWrittenOnlyAfterAWhile() throws {
+    @Test func batchOfOverwritesIsDelayedUnderSteadyLoad() throws {
         let replica = try replicas.open()
         replica.table.apply([opening] + (2...1000).map { set($0, "key\($0 % 500)", "value") })
         for slot in UInt64(1001)..<1050 {
@@ -61,7 +61,7 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "1049")
     }
 
-    @Test func allIsWrittenOnceNothingMoreComes() throws {
+    @Test func batchIsWrittenOnceWritesStop() throws {
         let replica = try replicas.open()
         replica.table.apply([opening] + (2...1000).map { set($0, "key\($0 % 500)", "value") })
         replicas.executor.runDelayed()
@@ -69,7 +69,7 @@ import Testing
     }
 
     /// The write comes after two seconds, so that it does not compete with an election for the processors and the disk.
-    @Test func whatAStartHasAppliedIsWrittenThoughNothingMoreComes() throws {
+    @Test func entriesReplayedAtStartupAreWrittenAfterADelay() throws {
         let first = try replicas.open()
         first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 30), chosenUpTo: Slot(30)))
         let copy = try replicas.crashed()
@@ -81,7 +81,7 @@ import Testing
         #expect(try shell(copy.tablePath(), "SELECT applied_up_to FROM state") == "30")
     }
 
-    @Test func aTableThatWasIdleSinceItsStartIsWrittenOnceNothingMoreComes() throws {
+    @Test func firstWritesAfterAnIdleStartupAreFlushedPromptly() throws {
         let first = try replicas.open()
         first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 3), chosenUpTo: Slot(3)))
         let copy = try replicas.crashed()
@@ -94,7 +94,7 @@ import Testing
 
     /// The third node of a group writes some batches early. Entries that a start applies again must not count towards that.
     @Test(arguments: [16_384, 1])
-    func whatAStartHasAppliedIsNotWrittenForAShareOfIt(replayEntriesMax: Int) throws {
+    func entriesReplayedAtStartupTriggerNoEarlyBatch(replayEntriesMax: Int) throws {
         var replicas = Replicas(owner: Replicas.owner(node: "dc3", id: 3))
         replicas.limits.entriesPerBatchMax = 54
         replicas.limits.logReplayChunkEntriesMax = replayEntriesMax
@@ -150,7 +150,7 @@ import Testing
     }
 
     /// A shell holds the file's lock. Applied entries stay in memory up to the limit; further ones wait.
-    @Test func whatMemoryHasNoRoomForWaitsForTheFile() throws {
+    @Test func applyWaitsForALockedFileOnceMemoryIsFull() throws {
         var replicas = replicas
         replicas.limits.entriesPerBatchMax = 10
         let recorder = Recorder()
@@ -169,7 +169,7 @@ import Testing
     }
 
     /// Each entry appends only one byte, but keeps a whole value in memory.
-    @Test func longValuesThatShortEntriesChangeAreBoundedToo() throws {
+    @Test func batchByteLimitCountsLongValuesChangedByShortEntries() throws {
         var replicas = replicas
         replicas.limits.bytesPerBatchMax = 10_000
         let replica = try replicas.open()
@@ -183,7 +183,7 @@ import Testing
     }
 
     /// The file still has the old row of a key, while memory has a new one or a deletion.
-    @Test func keysAreFoundOnceWhereverTheyStand() throws {
+    @Test func scanListsEachKeyOnceAcrossFileAndMemory() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         replica.table.apply(log(through: 6))
@@ -204,7 +204,7 @@ import Testing
         return rows.split(separator: "\n").joined(separator: ";")
     }
 
-    @Test func entriesWithoutCommandsMoveTheSlotOnly() throws {
+    @Test func entriesWithoutCommandsOnlyAdvanceTheAppliedIndex() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         let configuration = Configuration(number: 2, members: [])
@@ -216,7 +216,7 @@ import Testing
         #expect(recorder.seen.outcomes.map(\.sequence) == [1])
     }
 
-    @Test func anUnknownCommandEndsTheReplica() throws {
+    @Test func unknownCommandStopsTheReplica() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         let unknown = SlottedEntry(slot: Slot(2), entry: Entry(ballot: ballot(1), stamp: .zero, content: .command([9, 1, 0, 0])))
@@ -247,7 +247,7 @@ import Testing
     /// Applies the same commands to the table and to a reference in memory. At random moments the files are opened again, either after a
     /// crash, which leaves only what was committed, or after a normal stop. From seed 13 on, reads between the writes fill the caches.
     @Test(arguments: Soak.sample(1...24, oneIn: 3))
-    func theTableIsTheReferencesEqual(seed: UInt64) throws {
+    func tableMatchesTheReferenceAcrossCrashesAndRestarts(seed: UInt64) throws {
         var random = RandomCommands(seed: seed)
         var reference = ReferenceTable()
         var directories = replicas
@@ -293,7 +293,7 @@ import Testing
 
     /// A collection's cached bounds are refreshed only once in many removals, and elements may be added back outside of them.
     @Test(arguments: 1...4)
-    func elementsAreTakenFromBothEndsAndPutBack(seed: UInt64) throws {
+    func popsAndAddsAtBothEndsMatchTheReference(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var reference = ReferenceTable()
         var directories = replicas
@@ -315,7 +315,7 @@ import Testing
         replica.close()
     }
 
-    @Test func changedKeysAreReportedWhileSomebodyWantsThem() throws {
+    @Test func changedKeysAreReportedOnlyWhileReportingIsOn() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         func apply(_ slot: UInt64, _ mutation: Mutation) -> KeyChanges? {
@@ -396,7 +396,7 @@ import Testing
     }
 
     /// The shard that serves a key may have extended its TTL.
-    @Test func aKeyExpiresOnlyWhileItIsServed() throws {
+    @Test func keyExpiresOnlyWhileItsShardServesIt() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         let row = TransferredRow.string(key: bytes("k"), value: [], expiresAt: 15)
@@ -415,7 +415,7 @@ import Testing
     }
 
     /// The hash still exists, and is not a string. Its row is only in the file.
-    @Test func aHashOutlivesItsFirstField() throws {
+    @Test func hashKeepsItsTypeAfterItsFirstFieldExpires() throws {
         var replicas = replicas
         replicas.limits.entriesPerBatchMax = 1
         replicas.limits.rowCacheBytesMax = 0
@@ -429,7 +429,7 @@ import Testing
     }
 
     /// The log's time has not reached the key's expiry yet. Another leader, with a clock that is behind, would still find the key.
-    @Test func aLeaderDoesNotAnswerBeforeTheLogSaysThatAKeyHasExpired() throws {
+    @Test func readOfAnExpiredKeyIsRefusedUntilTheExpiryIsLogged() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         let expiring = Mutation.write(

@@ -20,7 +20,7 @@ import Testing
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 7")
     }
 
-    @Test(arguments: [false, true], [false, true]) func onlyAnAgreedSnapshotMakesUpForTheLog(isAgreed: Bool, isRunning: Bool) throws {
+    @Test(arguments: [false, true], [false, true]) func onlyAQuorumVerifiedSnapshotCoversAGapInTheLog(isAgreed: Bool, isRunning: Bool) throws {
         try fill(agreesOnSnapshot: isAgreed)
         try editFile(replicas.tablePath()) { $0.replace(Data("value15".utf8), with: Data("valuf15".utf8)) }
         let found =
@@ -35,7 +35,7 @@ import Testing
     }
 
     /// These are the number of free pages, the version of the schema, and the application's number.
-    @Test(arguments: [36, 63, 71]) func aBitInTheHeaderIsRepairable(offset: Int) throws {
+    @Test(arguments: [36, 63, 71]) func bitFlipInTheTableHeaderIsRepairable(offset: Int) throws {
         try fill()
         try editFile(replicas.tablePath()) { $0[offset] ^= 1 }
         #expect(Set(replicas.tableFindings.map(\.severity)) == [.repairable])
@@ -54,14 +54,14 @@ import Testing
         #expect(replicas.ledgerFindings.map(\.severity) == [.intact])
     }
 
-    @Test func anIntactTableNeedsOnlyTheLogBehindIt() throws {
+    @Test func intactTableNeedsOnlyTheLogAfterItsSlot() throws {
         try fill()
         #expect(replicas.tableFindings.map(\.severity) == [.intact])
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 25")
         #expect(replicas.tableFindings.map(\.severity) == [.needsPeer])
     }
 
-    @Test func anEmptyReplicaInPlaceOfALostOneIsNoCopyOfItsShard() throws {
+    @Test func emptyReplacementOfALostReplicaNeedsAPeer() throws {
         var directory = try ReplicaDirectory(nodeDirectory: replicas.directory.path, owner: replicas.owner)
         directory.replacesLostReplica = true
         let executor = replicas.executor

@@ -10,7 +10,7 @@ import Testing
     let replicas = Replicas()
 
     /// An existing file without a schema gets every migration.
-    @Test func aCopyIsWhatTheMigrationsMakeOfAnEmptyFile() throws {
+    @Test func templateCopyEqualsAFullyMigratedEmptyFile() throws {
         let migrated = Replicas()
         try FileManager.default.createDirectory(atPath: migrated.path, withIntermediateDirectories: true)
         try Data().write(to: URL(fileURLWithPath: migrated.ledgerPath))
@@ -33,7 +33,7 @@ import Testing
         return text.replacing(/\d{4}-\d\d-\d\d \d\d:\d\d:\d\d/, with: "TIME")
     }
 
-    @Test func theLogOfALostLedgerIsNotAppliedToTheNewOne() throws {
+    @Test func walOfALostLedgerIsNotAppliedToTheNewOne() throws {
         let first: OpenReplica = try replicas.open()
         first.ledger.commit(LedgerWrite(number: 1, promise: ballot(5), entries: log(through: 3)))
         let crashed: Replicas = try replicas.crashed()
@@ -46,7 +46,7 @@ import Testing
         second.close()
     }
 
-    @Test func whatAnEarlierStartHasLeftOfACopyIsReplaced() throws {
+    @Test func partialTemplateCopyIsReplacedAtStartup() throws {
         try FileManager.default.createDirectory(atPath: replicas.path, withIntermediateDirectories: true)
         try Data(repeating: 7, count: 1 << 20).write(to: URL(fileURLWithPath: replicas.ledgerPath + ".part"))
         let replica: OpenReplica = try replicas.open()

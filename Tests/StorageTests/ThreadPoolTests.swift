@@ -63,7 +63,7 @@ import Testing
     }
 
     /// A queue that waits for its disk holds up one thread, and no other queue.
-    @Test func othersGoOnWhileOneIsHeldUp() {
+    @Test func blockedQueueDoesNotBlockOtherQueues() {
         let (first, second) = (SerialQueue(pool), SerialQueue(pool))
         let mayGoOn = DispatchSemaphore(value: 0)
         let record = Record()
@@ -79,7 +79,7 @@ import Testing
         #expect(record.numbers == [1, 2])
     }
 
-    @Test func delayedWorkComesLaterOrNotAtAll() {
+    @Test func delayedWorkRunsWhenDueAndIsDroppedAtStop() {
         let queue = SerialQueue(pool)
         let record = Record()
         let done = DispatchSemaphore(value: 0)
@@ -94,7 +94,7 @@ import Testing
         #expect(record.numbers == [1])
     }
 
-    @Test func aCallerTakesThePlaceOfTheThreadOnlyWhileNothingWaits() {
+    @Test func runIfIdleRunsInlineOnlyWhileTheQueueIsEmpty() {
         let (queue, record, gate) = (SerialQueue(pool), Record(), DispatchSemaphore(value: 0))
         let hasRun = queue.runIfIdle {
             queue.enqueue {

@@ -42,7 +42,7 @@ struct UnhashedRowsTests {
 
     /// `decree trust` names the slot of a snapshot. The replica that made the snapshot took a batch at that slot, and the others were asked
     /// for their hash there.
-    @Test func theSlotsOfSnapshotsOutliveTheirStrings() throws {
+    @Test func hashesAtSnapshotSlotsAreKeptAfterOldStringsAreDropped() throws {
         var replicas = Replicas()
         replicas.limits.bytesPerBatchMax = 50_000
         let recorder = Recorder()

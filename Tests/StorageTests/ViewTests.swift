@@ -35,7 +35,7 @@ import Testing
         #expect(Set(wanted).symmetricDifference(named).sorted() == [])
     }
 
-    @Test func fieldsThatExpireAreShownUntilThen() throws {
+    @Test func viewsShowFieldsOnlyUntilTheyExpire() throws {
         func expiry(_ key: String, _ field: String, _ time: Int64) -> Mutation { .request("HPEXPIREAT \(key) \(time) FIELDS 1 \(field)") }
         let changes: [Mutation] = [
             .request("HSET h a 1 b 2 c 3"), expiry("h", "a", 1000), expiry("h", "b", 2000),

@@ -14,7 +14,7 @@ import Testing
 @Suite struct WriteOrderTests {
     let directory = TemporaryDirectory()
 
-    @Test(arguments: WriteOrder.workable) func aReplicaKeepsItsKeysInAnyOrder(order: WriteOrder) throws {
+    @Test(arguments: WriteOrder.workable) func replicaKeepsItsKeysWithAnyFrameWriteOrder(order: WriteOrder) throws {
         var replicas = Replicas()
         replicas.vfs = try order.vfs()
         // A small cache makes SQLite spill frames, and overwrite them within a transaction.
@@ -51,7 +51,7 @@ import Testing
         #expect(try shell(copy, "SELECT count(*) FROM rows WHERE bytes = zeroblob(3000)") == "40")
     }
 
-    @Test func aLibraryThatLeavesOutBytesIsNamedAndNoFileIsCalledDamaged() throws {
+    @Test func incompleteFrameWriteIsBlamedOnSQLiteAndNotOnTheFile() throws {
         let error = #expect(throws: StorageError.self) { _ = try connect(directory.path + "/live.sqlite", .withoutLastByte) }
         #expect(error?.kind == .inputOutput)
         #expect(error?.description.contains("SQLite \(String(cString: sqlite3_libversion())) uses its files in a way") == true)

@@ -32,7 +32,7 @@ import Testing
         return ClusterBalance(cluster, try JSONDecoder().decode(ClusterStatus.self, from: Data(text.utf8))).advice.map(\.description)
     }
 
-    @Test func whatIsEvenStaysAsItIs() throws {
+    @Test func balancedClusterGetsNoAdvice() throws {
         #expect(try advice([(", nodes: [n1, n3, n5]", "n1", 1), (", nodes: [n2, n4, n6]", "n4", 2_000), ("", "n5", 1_500)]) == [])
     }
 
@@ -46,7 +46,7 @@ import Testing
             ])
     }
 
-    @Test func aShardFarLargerThanOthersIsWorthASplit() throws {
+    @Test func shardFarLargerThanOthersGetsSplitAdvice() throws {
         let advice = try advice([("", "n1", 3_000), ("", "n2", 100), ("", "n3", 100)])
         #expect(advice == ["sa: split it, it has 3000 MiB: see \"Splitting a shard\" in docs/shards.md"])
     }

@@ -5,7 +5,7 @@ import DecreeSharding
 import Testing
 
 @Suite struct CopiedSplitsTests {
-    @Test func aShardWhoseSourceIsRemovedMayHavePassedItsKeysOn() {
+    @Test func copiesFitWhenShardOfRemovedSourceWasSplitAgain() {
         let (middle, high, keys) = (ShardID(name: "middle"), ShardID(name: "high"), KeyBounds(lower: [109], upper: nil))
         let received = KeyTransfer(.first, keys: keys, attempt: 7, stage: .handedOver)
         let given = KeyTransfer(.split(to: high.rawValue), keys: keys, attempt: 7, stage: .finished)
@@ -15,7 +15,7 @@ import Testing
         #expect(!CopiedSplits(files).fitTogether)
     }
 
-    @Test(arguments: [false, true], [false, true]) func aShardMayComeAndGoBetweenTwoCopies(hasLeft: Bool, hasArrived: Bool) {
+    @Test(arguments: [false, true], [false, true]) func copiesFitOnlyIfBothOrNeitherSawMoveViaRemovedShard(hasLeft: Bool, hasArrived: Bool) {
         let (removed, keys) = (ShardID(name: "removed").rawValue, KeyBounds(lower: [107], upper: [109]))
         var low = [KeyTransfer(.first, keys: KeyBounds(lower: [], upper: [109]), attempt: 0, stage: .finished)]
         var high = [KeyTransfer(.first, keys: KeyBounds(lower: [109], upper: nil), attempt: 0, stage: .finished)]
@@ -25,7 +25,7 @@ import Testing
         #expect(CopiedSplits(files).fitTogether == (hasLeft == hasArrived))
     }
 
-    @Test func keysMayHavePassedThroughARemovedShard() {
+    @Test func copiesFitWhenKeysPassedThroughRemovedShard() {
         let (removed, keys) = (ShardID(name: "removed").rawValue, KeyBounds(lower: [109], upper: [116]))
         let middle = KeyTransfers([
             KeyTransfer(.first, keys: keys, attempt: 7, stage: .handedOver),
@@ -47,7 +47,7 @@ import Testing
             (nil, .copying, false), (nil, .handedOver, false), (.copying, .handedOver, false), (.finished, .copying, false),
             (.finished, nil, false),
         ] as [(KeyTransfer.Stage?, KeyTransfer.Stage?, Bool)])
-    func exactlyOneFileServesTheKeys(source: KeyTransfer.Stage?, receiver: KeyTransfer.Stage?, fits: Bool) {
+    func splitCopiesFitOnlyIfExactlyOneServesTheKeys(source: KeyTransfer.Stage?, receiver: KeyTransfer.Stage?, fits: Bool) {
         let (high, keys) = (ShardID(name: "high"), KeyBounds(lower: [109], upper: nil))
         let outgoing = source.map { [KeyTransfer(.split(to: high.rawValue), keys: keys, attempt: 7, stage: $0)] } ?? []
         let incoming = receiver.map { [KeyTransfer(.first, keys: keys, attempt: 7, stage: $0)] } ?? []
@@ -59,7 +59,7 @@ import Testing
             (nil, nil, true), (.copying, .copying, true), (.finished, .handedOver, true), (.copying, .calledOff, true),
             (nil, .copying, false), (.copying, .handedOver, false), (.handingOver, .copying, false), (.finished, nil, false),
         ] as [(KeyTransfer.Stage?, KeyTransfer.Stage?, Bool)])
-    func exactlyOneFileServesMergedKeys(source: KeyTransfer.Stage?, receiver: KeyTransfer.Stage?, fits: Bool) {
+    func mergeCopiesFitOnlyIfExactlyOneServesTheKeys(source: KeyTransfer.Stage?, receiver: KeyTransfer.Stage?, fits: Bool) {
         let (low, high, keys) = (ShardID(name: "low"), ShardID(name: "high"), KeyBounds(lower: [], upper: [109]))
         let outgoing = source.map { [KeyTransfer(.mergeInto(high.rawValue), keys: keys, attempt: 7, stage: $0)] } ?? []
         let incoming = receiver.map { [KeyTransfer(.mergeFrom(low.rawValue), keys: keys, attempt: 7, stage: $0)] } ?? []

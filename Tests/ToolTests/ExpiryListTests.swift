@@ -27,7 +27,7 @@ final class ExpiryListTests {
         list.note(&words, keys: keys, at: 0)
     }
 
-    @Test func aFarTimeIsHeldOnlyWhenItComesNear() throws {
+    @Test func distantExpiryIsHeldBackOnlyOnceItIsNear() throws {
         let list = try open()
         #expect(expire(a, at: minute, in: list) && !expire(b, at: hour, in: list))
         #expect(list.heldKeys == [a] && list.dueKeys(at: 0).isEmpty)
@@ -41,7 +41,7 @@ final class ExpiryListTests {
         #expect(list.heldKeys == [b] && !list.hasLapsed(at: hour))
     }
 
-    @Test func aRenamedKeyKeepsWhatIsKnownOfIt() throws {
+    @Test func renameAndCopyCarryOverExpiryTracking() throws {
         let list = try open()
         expire(a, at: hour, in: list)
         note("RENAME", a, b, in: list)
@@ -53,13 +53,13 @@ final class ExpiryListTests {
         #expect(list.heldKeys.contains(c) && list.keysWithHeldFields.contains(c))
     }
 
-    @Test func theFirstKeysAndThoseBeyondTheLimitAreHeld() throws {
+    @Test func expiriesOfFirstKeysAndKeysBeyondLimitAreHeldBack() throws {
         let list = try open(counts: 1..<2)
         #expect(expire(a, at: hour, in: list) && !expire(b, at: hour, in: list) && list.isComplete)
         #expect(expire(c, at: hour, in: list) && !list.isComplete)
     }
 
-    @Test func theListOutlastsACrashWithinARecord() throws {
+    @Test func expiryListSurvivesTruncatedLastRecord() throws {
         let list = try open()
         for (key, time) in [(a, minute), (b, hour), (c, minute)] { expire(key, at: time, in: list) }
         try list.save()

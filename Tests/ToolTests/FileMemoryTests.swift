@@ -56,7 +56,7 @@ import Testing
         #expect(next.cluster.shards.flatMap(\.witnesses) == [fourth])
     }
 
-    @Test func aDrainedNodeLeavesTheLinesOfRemovedShards() throws {
+    @Test func drainRemovesNodeFromRemovedShardsToo() throws {
         let running = try file(["  a: { keys: ..m, nodes: [n0, n1], leader: n0, into: b, removed: true }", "  b: { keys: '*' }"])
         var rows = running.rows
         try NodeDrain(["n0"], of: running.cluster).edit(&rows)
@@ -64,7 +64,7 @@ import Testing
         #expect(try running.with(rows, name: "file").cluster.nodes.count == 5)
     }
 
-    @Test func aDrainedNodeStaysEmptyUntilItsMarkGoes() throws {
+    @Test func drainedNodeGetsNoReplicasUntilUndrained() throws {
         let running = try file(twenty)
         var rows = running.rows
         try NodeDrain(["n0"], of: running.cluster).edit(&rows)
@@ -80,12 +80,12 @@ import Testing
         #expect(try isFilled())
     }
 
-    @Test func anUnchangedFileGetsNoLine() throws {
+    @Test func applyingUnchangedFileAddsNoLines() throws {
         let running = try file(twenty)
         #expect(try applied(running, to: running).text == running.text)
     }
 
-    @Test func aShardForKeysWithoutOneLeavesTheClustersIdentity() throws {
+    @Test func addingShardForUnownedKeysKeepsClusterIdentity() throws {
         let running = try file(twenty)
         let next = try applied(try file([#"  first: { keys: "..b" }"#] + twenty), to: running)
         #expect(next.cluster.shards.filter(\.isAdded).map(\.name) == ["first"])
@@ -97,7 +97,7 @@ import Testing
         _ = try applied(try file([#"  first: { keys: "..a" }"#, #"  second: { keys: "a*", from: first }"#] + twenty), to: next)
     }
 
-    @Test func theOperatorsOwnFileIsNoEditOfWhatTheMapRemembers() throws {
+    @Test func reapplyingOperatorsFileKeepsRowsThatApplyAdded() throws {
         let own = try file(nodes: 7, [#"  first: { keys: "..b" }"#] + twenty)
         let stored = try applied(own, to: try file(twenty))
         #expect(stored.rows.applyingEdits(from: stored.rows, to: own.rows) == stored.rows)

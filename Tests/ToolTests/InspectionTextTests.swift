@@ -7,7 +7,7 @@ import Foundation
 import Testing
 
 @Suite struct InspectionTextTests {
-    @Test func aReplicaThatCannotBeReadKeepsNoOtherFromBeingShown() throws {
+    @Test func inspectReportsEveryUnreadableReplica() throws {
         let directory = NSTemporaryDirectory() + "decree-inspection-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: directory) }
         for shard in ["shard1", "shard2"] {
@@ -20,7 +20,7 @@ import Testing
         for (complaint, shard) in zip(complaints, ["shard1", "shard2"]) { #expect(complaint.contains("\(shard)/ledger.sqlite")) }
     }
 
-    @Test(arguments: ["table-000001.sqlite", "ledger.sqlite"]) func damageThatIsShownIsAFailure(file: String) throws {
+    @Test(arguments: ["table-000001.sqlite", "ledger.sqlite"]) func inspectShowsDamagedReplicaAndReportsFailure(file: String) throws {
         let replicas = Replicas()
         let replica = try replicas.open()
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(1), entries: log(through: 5), chosenUpTo: Slot(5)))

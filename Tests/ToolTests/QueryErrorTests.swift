@@ -3,5 +3,5 @@ import Testing
 
 @Suite struct QueryErrorTests {
     @Test(arguments: [("ERROR unknown", QueryError.Code.err), ("NOPERM: no", .noperm), ("BUSY now", .busy), ("BUSYGROUP it exists", nil)])
-    func theFirstWordIsTheCode(reply: String, code: QueryError.Code?) { #expect(QueryError(reply: reply).kind == .answer(code)) }
+    func errorCodeIsFirstWordOfReply(reply: String, code: QueryError.Code?) { #expect(QueryError(reply: reply).kind == .answer(code)) }
 }

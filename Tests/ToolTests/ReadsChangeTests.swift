@@ -48,7 +48,7 @@ import Testing
         ("c\n", "c\nreplace: automatic\n"), ("c\n", "c\nreplace: manual\n"), ("D4", "D4, drained: true"),
         ("c\n", "c\ncluster-mode: standalone\n"), ("D4", "D4, sentinel: h:26379"), ("D4", "D4, socket: /run/s"),
     ])
-    func otherNewFieldsPassThroughTheMapOnceAllNodesKnowThem(old: String, new: String) throws {
+    func newClusterFileFieldsRequireAllNodesToBeUpgraded(old: String, new: String) throws {
         let running = try file()
         let next = try ParsedFile(text: running.text.replacing(old, with: new))
         #expect(try next.rows.cluster(source: "the map").withSettings(of: running.cluster) == next.cluster)
@@ -58,14 +58,14 @@ import Testing
         #expect(check(running, next).blocker(status(running, level: 3, down: "dc2"))?.contains("dc2 does not answer") == true)
     }
 
-    @Test(arguments: ["64Mi", "64mb", "64 MiB", "64mib", "64MiB", "67108864"]) func aNewUnitWaitsForANodeThatIsDown(size: String) throws {
+    @Test(arguments: ["64Mi", "64mb", "64 MiB", "64mib", "64MiB", "67108864"]) func newSizeUnitIsRefusedWhilePossiblyOldNodeIsDown(size: String) throws {
         let running = try file()
         let next = try ParsedFile(text: running.text + "\nlimits: { cache-bytes: \(size), snapshots: 2 }")
         #expect((check(running, next).blocker(status(running, level: 3, down: "dc2")) == nil) == ["64MiB", "67108864"].contains(size))
         #expect(check(next, next).blocker(status(next, down: "dc4")) == nil)
     }
 
-    @Test func aShardOverridesTheClusterAndTheMapHasNoReadLeases() throws {
+    @Test func shardReadModeOverridesClusterAndMapHasNoReadLeases() throws {
         func modes(_ file: ParsedFile) throws -> [ReadMode] {
             let cluster = try file.rows.cluster(source: "the map")
             return (cluster.shards + [cluster.map]).map(cluster.reads)
@@ -76,7 +76,7 @@ import Testing
         #expect { try file(ofA: "fast") } throws: { "\($0)".contains("'fast' is not known") }
     }
 
-    @Test(arguments: ["quorum", "everywhere"]) func aRunningNodeTakesTheSetting(reads: String) throws {
+    @Test(arguments: ["quorum", "everywhere"]) func readModeChangeNeedsNoRestart(reads: String) throws {
         let (running, next) = (try file().cluster, try file(reads, ofA: "lease").cluster)
         #expect(!running.needsRestart(for: next) && running.blocker(to: next) == nil)
         #expect(next.withSettings(of: running) == next)
@@ -91,7 +91,7 @@ import Testing
         #expect(try change(file(), file("lease")).plan.isEmpty)
     }
 
-    @Test func anEarlierReleaseGetsNoMapThatItCannotParse() throws {
+    @Test func readsEverywhereIsRefusedWhileNodeRunsEarlierRelease() throws {
         let mixed = status(try file(), old: "dc4")
         #expect(
             try check(file(), file("everywhere")).blocker(mixed)
@@ -100,7 +100,7 @@ import Testing
         #expect(try check(file(), file("quorum")).blocker(mixed) == nil)
     }
 
-    @Test func aNodeThatIsDownCountsByTheLevelOfItsGroups() throws {
+    @Test func downNodesReleaseIsInferredFromItsGroupsFeatureLevel() throws {
         let (off, on) = (try file(), try file("everywhere"))
         #expect(check(off, on).blocker(status(off, down: "dc3")) == nil)
         #expect(check(off, on).blocker(status(off, level: 3, down: "dc3"))?.contains("dc3 does not answer") == true)
@@ -109,7 +109,7 @@ import Testing
         #expect(check(on, on).blocker(status(on, down: "dc4")) == nil)
     }
 
-    @Test func theStatusShowsTheSettingAndTheHolders() throws {
+    @Test func statusShowsReadModeAndLeaseholders() throws {
         var status = status(try file(ofA: "everywhere"))
         status.nodes[1].status?.shards[0].holdsReadLease = true
         #expect(status.nodes.map { status.cell($0, "a")[0] } == ["★ leader", "follower, read lease", "follower", "no replica"])

@@ -37,32 +37,32 @@ import Testing
         #"[{ "node": "dc2", "incarnation": "\#(incarnation)", "isVoter": \#(isVoter) }]"#
     }
 
-    @Test func anotherLifesPlaceHasToBeGivenAway() throws {
+    @Test func newIncarnationAsksLeaderToReplaceOldMember() throws {
         let leader = node("dc1", shard(role: "leader", incarnation: "1", member: member("old", isVoter: true)))
         #expect(try step([leader, node("dc2", shard(role: "stranger", incarnation: "new"))]) == .ask(leader: "dc1"))
     }
 
-    @Test func aLearnerIsWaitedFor() throws {
+    @Test func replacementWaitsForLearnerToCatchUp() throws {
         let leader = node("dc1", shard(role: "leader", incarnation: "1", member: member("new", isVoter: false)))
         #expect(try step([leader, node("dc2", shard(role: "follower", incarnation: "new"))]) == .catchesUp(applied: 40, of: 90))
     }
 
-    @Test func aVoterIsDone() throws {
+    @Test func replacementIsDoneOnceReplicaVotes() throws {
         let leader = node("dc1", shard(role: "leader", incarnation: "1", member: member("new", isVoter: true)))
         #expect(try step([leader, node("dc2", shard(role: "follower", incarnation: "new"))]) == .votes)
     }
 
-    @Test func aVotersDirectoryThatHasForgottenIsNotTakenForItself() throws {
+    @Test func voterThatLostItsStateIsNotCountedAsVoting() throws {
         let leader = node("dc1", shard(role: "leader", incarnation: "1", member: member("old", isVoter: true)))
         #expect(try step([leader, node("dc2", shard(role: "stranger", incarnation: "old"))]) == .hasForgotten)
     }
 
-    @Test func aVoteCountsOnceNoEarlierConfigurationGovernsOpenSlots() throws {
+    @Test func replacementWaitsWhileLeadersConfigurationIsPending() throws {
         let leader = node("dc1", shard(role: "leader", incarnation: "1", member: member("new", isVoter: true), isPending: true))
         #expect(try step([leader, node("dc2", shard(role: "follower", incarnation: "new"))]) == .comesIntoForce)
     }
 
-    @Test func aVoteCountsOnceTheMembersHaveStoredIt() throws {
+    @Test func replacementWaitsUntilMembersHaveStoredConfiguration() throws {
         let leader = node("dc1", shard(role: "leader", incarnation: "1", member: member("new", isVoter: true)))
         let late = shard(role: "follower", incarnation: "new", isPending: true)
         #expect(try step([leader, node("dc2", late)]) == .comesIntoForce)
@@ -71,13 +71,13 @@ import Testing
         #expect(try step([leader]) == .noReport)
     }
 
-    @Test func theNewerOfTwoLeadersIsBelieved() throws {
+    @Test func replacementAsksLeaderWithHigherBallot() throws {
         let old = node("dc1", shard(role: "leader", incarnation: "1", member: member("new", isVoter: true)))
         let new = node("dc3", shard(role: "leader", incarnation: "3", round: 8, member: member("other", isVoter: true)))
         #expect(try step([old, node("dc2", shard(role: "stranger", incarnation: "new")), new]) == .ask(leader: "dc3"))
     }
 
-    @Test func withoutALeaderThereIsNobodyToAsk() throws {
+    @Test func replacementReportsMissingLeader() throws {
         #expect(try step([node("dc2", shard(role: "stranger", incarnation: "new"))]) == .noLeader)
     }
 }

@@ -64,7 +64,7 @@ import Testing
     private func voters(_ names: String...) -> [(String, isVoter: Bool)] { names.map { ($0, true) } }
     private let follower = Replica(role: "follower", chosen: 9)
 
-    @Test func aShardThatIsWhereItShouldBeNeedsNothing() throws {
+    @Test func correctlyPlacedShardNeedsNoSteps() throws {
         let leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"))
         #expect(try steps(["a": leader, "b": follower, "c": follower, "d": Replica()]) == [])
         var pending = leader
@@ -72,7 +72,7 @@ import Testing
         #expect(try steps(["a": pending, "b": follower, "c": follower, "d": Replica()]) == [.setMembers(leader: "a")])
     }
 
-    @Test func aReplicaThatChecksItsTableIsNotGone() throws {
+    @Test func moveWaitsForReplicaThatIsCheckingItsTable() throws {
         let leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"))
         #expect(try steps(["a": leader, "b": follower, "c": follower, "d": Replica(isChecking: true)]) == [.wait("d checks its table")])
     }
@@ -84,7 +84,7 @@ import Testing
         #expect(try steps(["a": leader, "b": follower]) == [])
     }
 
-    @Test func aNewNodeFirstMakesAReplica() throws {
+    @Test func moveCreatesReplicaBeforeChangingMembers() throws {
         let leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "d"))
         #expect(try steps(["a": leader, "b": follower, "c": Replica(), "d": follower]) == [.addReplica(on: "c")])
         let newcomer = Replica(role: "stranger", isDispensable: true)
@@ -92,13 +92,13 @@ import Testing
         #expect(try steps(["a": leader, "b": follower, "d": follower]) == [.wait("c does not answer")])
     }
 
-    @Test func aReplicaThatHadAPlaceBeginsAnew() throws {
+    @Test func formerMembersReplicaIsRemovedBeforeRejoining() throws {
         let leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "d"))
         let former = Replica(role: "stranger", chosen: 5, isDispensable: true)
         #expect(try steps(["a": leader, "b": follower, "c": former, "d": follower]) == [.removeReplica(on: "c")])
     }
 
-    @Test func whatIsLeftOverIsRemovedOnceItsNodeKnows() throws {
+    @Test func leftoverReplicaIsRemovedOnceItKnowsItIsNotAMember() throws {
         let leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"))
         let former = Replica(role: "stranger", chosen: 9, isDispensable: true)
         #expect(try steps(["a": leader, "b": follower, "c": follower, "d": former]) == [.removeReplica(on: "d")])
@@ -107,7 +107,7 @@ import Testing
     }
 
     /// Its files may be the only ones besides the leader's that hold slots on which the former members voted.
-    @Test func filesStayUntilMostMembersHaveTheWholeLog() throws {
+    @Test func leftoverReplicaStaysUntilMajorityHasWholeLog() throws {
         let leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"))
         let former = Replica(role: "stranger", chosen: 9, isDispensable: true)
         let late = Replica(role: "follower", chosen: 8, isPending: true)
@@ -117,7 +117,7 @@ import Testing
         #expect(try steps(["a": leader, "b": late, "c": follower, "d": former]) == [.removeReplica(on: "d")])
     }
 
-    @Test func withoutALeaderNothingCanBeDone() throws {
+    @Test func moveWaitsWhileShardHasNoLeader() throws {
         #expect(try steps(["a": follower]) == [.wait("it has no leader at the moment")])
     }
 
@@ -135,7 +135,7 @@ import Testing
         #expect(try plan(witness).steps == [])
     }
 
-    @Test func aRestoredShardMovesOnlyOnceItHasBegun() throws {
+    @Test func restoredShardCannotMoveBeforeBootstrap() throws {
         let (running, restored) = (try cluster("nodes: [a, b, c]"), Replica(role: "unborn", chosen: 9))
         let moved = FirstMembers(from: running, to: try cluster("nodes: [a, b, d]"))
         #expect(try moved.delay(status(["a": restored, "b": restored, "d": Replica()]))?.hasPrefix("s can't move") == true)
@@ -145,7 +145,7 @@ import Testing
     }
 
     /// Its first members would wait forever for that node to give up its replica.
-    @Test func aNewShardLeavesNoReplicaBehindBeforeItHasBegun() throws {
+    @Test func newShardCannotMoveOffExistingReplicaBeforeBootstrap() throws {
         let added = "\nadded: [s]"
         let moved = FirstMembers(from: try cluster("nodes: [a, b, c]", added), to: try cluster("nodes: [a, b, d]", added))
         let unborn = Replica(role: "unborn")
@@ -153,13 +153,13 @@ import Testing
         #expect(try moved.delay(status(["a": unborn, "b": unborn])) == nil)
     }
 
-    @Test func aNodeThatWasNotRestoredIsNamedAsTheCause() throws {
+    @Test func diagnosisReportsNodesNotRestoredFromSameBackup() throws {
         let restored = Replica(role: "unborn", chosen: 9)
         let diagnosis = ClusterDiagnosis(try status(["a": restored, "b": restored, "c": Replica(role: "unborn")]))
         #expect(diagnosis.findings(downSince: nil).first?.text == "s can't begin: its nodes were not all restored from the same backup.")
     }
 
-    @Test func aWitnessBecomesFullBeforeAFullReplicaGoes() throws {
+    @Test func witnessBecomesFullBeforeFullReplicaIsRemoved() throws {
         var leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"), witnesses: ["c"])
         #expect(try move(["a": leader, "b": follower], witness: "b").next == ["a", "b"])
         leader.members = voters("a", "b")

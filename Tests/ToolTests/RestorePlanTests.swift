@@ -41,7 +41,7 @@ import Testing
         }
     }
 
-    @Test func aWholeBackupOfTheSameShardsIsTaken() throws {
+    @Test func completeBackupWithSameShardsIsAccepted() throws {
         try makeBackup()
         defer { try? FileManager.default.removeItem(atPath: directory) }
         let plan = try RestorePlan(backup: directory, cluster: cluster(), node: NodeID(rawValue: 1))
@@ -52,7 +52,7 @@ import Testing
         #expect(renamed.notes.count == 1)
     }
 
-    @Test func otherShardsDoNotFitAsTheyAre() throws {
+    @Test func backupDoesNotFitClusterWithDifferentShards() throws {
         try makeBackup()
         defer { try? FileManager.default.removeItem(atPath: directory) }
         #expect(try RestorePlan.fits(directory, cluster()))
@@ -61,13 +61,13 @@ import Testing
         }
     }
 
-    @Test func aChangedFileIsRefused() throws {
+    @Test func backupFileWithWrongChecksumIsRefused() throws {
         try makeBackup(hash: 5)
         defer { try? FileManager.default.removeItem(atPath: directory) }
         #expect(try refusal(cluster())?.code == 74)
     }
 
-    @Test func halfABackupIsNone() throws {
+    @Test func incompleteBackupIsRefused() throws {
         #expect(try refusal(cluster())?.description.contains("a complete backup?") == true)
         try makeBackup()
         defer { try? FileManager.default.removeItem(atPath: directory) }
@@ -75,7 +75,7 @@ import Testing
         #expect(try refusal(cluster())?.code == 74)
     }
 
-    @Test func nothingIsRestoredOverAnything() throws {
+    @Test func restoreRefusesNonEmptyDirectory() throws {
         try makeBackup()
         defer { try? FileManager.default.removeItem(atPath: directory) }
         #expect(throws: ExitFailure.self) { try RestorePlan.checkIsFree(directory) }

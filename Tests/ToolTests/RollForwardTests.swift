@@ -102,20 +102,20 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
 }
 
 @Suite struct RollForwardTests {
-    @Test func beforeAFlushEachShardEndsAtItsOwnPart() throws {
+    @Test func rewindBeforeFlushEndsEachShardAtItsOwnPrepare() throws {
         let copies = [
             try Copied("a", log: [prepare(2, "FLUSHALL")]), try Copied("b", log: [prepare(1, "FLUSHALL"), prepare(2, "FLUSHALL")]),
         ]
         #expect(try rewind(before: "a:2", copies[0], copies[1]).ends == [Slot(1), Slot(2)])
     }
 
-    @Test func beforeAFlushNoTransactionPullsAShardPastItsPart() throws {
+    @Test func rewindBeforeFlushIsNotPulledPastItByTransaction() throws {
         let a = try Copied("a", log: [prepare(1, "SET a 1"), .request("FLUSHALL"), commit(1, a: 2, b: 3)])
         let b = try Copied("b", log: [.request("FLUSHALL"), prepare(1, "SET x 1"), commit(1, a: 2, b: 3)])
         #expect(try rewind(before: "a:3", a, b).ends == [Slot(2), Slot(1)])
     }
 
-    @Test func beforeACommandLeavesOutTheRestOfItsPipelineInOtherShards() throws {
+    @Test func rewindDropsRestOfPipelineInOtherShards() throws {
         let lone = try rewind(before: "a:2", try Copied("a", log: [.request("DEL a")]), try Copied("b", log: [.request("DEL x")]))
         #expect(lone.ends == [Slot(1), Slot(1)])
         func pipeline(before name: String) throws -> (keys: [String], ends: [Slot?], doubts: [String]) {
@@ -130,18 +130,18 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
     }
 
     @Test(arguments: [(0, 1, true), (400, 1, false), (400, 3, true), (2000, 3, false)] as [(UInt64, Int, Bool)])
-    func aNearbyWriteInAnotherShardIsInDoubt(clockAhead: UInt64, nodeCount: Int, isInDoubt: Bool) throws {
+    func rewindReportsDoubtAboutNearbyWriteInOtherShard(clockAhead: UInt64, nodeCount: Int, isInDoubt: Bool) throws {
         let other = try Copied("b", log: [.request("SET x 1")], clockAhead: clockAhead)
         #expect(
             try rewind(before: "a:2", try Copied("a", log: [.request("DEL a")]), other, nodeCount: nodeCount).doubts.isEmpty != isInDoubt)
     }
 
-    @Test func beforeACommandKeepsTheEarlierOnesOfItsEntry() throws {
+    @Test func rewindKeepsEarlierCommandsOfSameEntry() throws {
         let found = try rewind(before: "a:2.2", try Copied("a", log: [shared("SET a 1", "SET b 1", "SET a 2", "SET c 1")]), try Copied("b"))
         #expect(found.keys == ["a=1", "b=1"] && found.doubts.isEmpty)
     }
 
-    @Test(arguments: [false, true]) func beforeACommandKeepsItsShardsTransactionsWhateverOtherClocksSay(waits: Bool) throws {
+    @Test(arguments: [false, true]) func rewindKeepsEarlierTransactionsDespiteClockSkew(waits: Bool) throws {
         let rest: [Mutation] = [commit(1, a: 2, b: 2), .request("DEL a")]
         let a = try Copied("a", log: [prepare(1, "SET a 1")] + (waits ? rest.reversed() : rest))
         let b = try Copied("b", log: [prepare(1, "SET x 1"), commit(1, a: 2, b: 2), .request("SET y 1")], clockAhead: 400)
@@ -149,7 +149,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         #expect(found.keys == ["a=1", "x=1"] && found.doubts.isEmpty)
     }
 
-    @Test func beforeACommandThatWaitedBehindAnotherIsInDoubt() throws {
+    @Test func rewindReportsDoubtIfCommandWaitedBehindAnother() throws {
         let a = try Copied("a", log: [prepare(1, "SET a 1"), .request("INCR a"), .request("DEL a"), commit(1, a: 2, b: 2)])
         let found = try rewind(before: "a:4", a, try Copied("b", log: [prepare(1, "SET x 1")]))
         #expect(found.doubts.first?.contains("it has waited") == true)
@@ -157,7 +157,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
 
     /// The hand-over at slot 5 is refused, since a transaction has locked a key. The one at slot 7 succeeds, if the log goes that far.
     @Test(arguments: [false, true], [0, 1_000] as [UInt64])
-    func anOpenNeedsTheHandOverThatWasNotRefused(hasHandOver: Bool, slotsBefore: UInt64) throws {
+    func rewindKeepsReceiversOpenOnlyWithSuccessfulHandOver(hasHandOver: Bool, slotsBefore: UInt64) throws {
         let (low, high, moved) = (ShardID(name: "a"), ShardID(name: "b"), KeyBounds(lower: [109], upper: nil))
         let first = KeyTransfer(.first, keys: .all, attempt: 0, stage: .finished, slotsBefore: slotsBefore)
         let handOver: Mutation = .transfer(.handOver(receiver: high.rawValue, attempt: 3))
@@ -176,34 +176,34 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         #expect(rewind.cut == (hasHandOver ? ["a": 7, "b": 3] : ["a": 5, "b": 2]))
     }
 
-    @Test func whatAllHavePreparedIsCommitted() throws {
+    @Test func transactionPreparedByAllShardsIsCommitted() throws {
         let a = try Copied("a", snapshot: [prepare(1, "INCR a"), .twoPhase(.stall(id(1)))])
         #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b")])) == ["a=1", "b=1"])
     }
 
-    @Test func whatOneHasRefusedOrNeverSeenIsDropped() throws {
+    @Test func transactionRefusedOrMissingInOneShardIsDropped() throws {
         let a = try Copied("a", log: [prepare(1, "INCR a1"), prepare(2, "INCR a2"), prepare(3, "INCR a3")])
         let b = try Copied("b", log: [.twoPhase(.ask(id(1))), prepare(1, "INCR b1"), prepare(2, "INCR b2"), .twoPhase(.abort(id(2)))])
         #expect(try keys(a, b) == [])
     }
 
-    @Test func aCommitWhosePrepareIsMissingIsCutOffWithAllBehindIt() throws {
+    @Test func logIsCutBeforeCommitWithMissingPrepare() throws {
         let a = try Copied("a", log: [.request("SET a0 0"), prepare(1, "INCR a"), commit(1, a: 3, b: 2), .request("INCR a")])
         #expect(try keys(a, Copied("b")) == ["a0=0"])
     }
 
-    @Test func aCommitThatOnlyASnapshotRemembersCounts() throws {
+    @Test func commitRecordedOnlyInSnapshotIsHonored() throws {
         let a = try Copied("a", snapshot: [prepare(1, "INCR a"), commit(1, a: 2, b: 2)], log: [forget(1)])
         #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b")])) == ["a=1", "b=1"])
     }
 
-    @Test func aCommitBehindTheCutCountsForOneThatIsForgotten() throws {
+    @Test func commitAfterCutDecidesTransactionThatOtherShardForgot() throws {
         let a = try Copied("a", snapshot: [prepare(1, "INCR a"), commit(1, a: 2, b: 2), forget(1)])
         let b = try Copied("b", log: [prepare(1, "INCR b"), prepare(2, "INCR b2"), commit(2, a: 9, b: 3), commit(1, a: 2, b: 2)])
         #expect(try keys(a, b) == ["a=1", "b=1"])
     }
 
-    @Test func aPrepareThatStillWaitsIsNoVote() throws {
+    @Test func waitingPrepareDoesNotCountAsVote() throws {
         let a = try Copied("a", log: [prepare(1, "INCR a"), prepare(2, "INCRBY a 10", mayWait: true)])
         #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b"), prepare(2, "INCR b2")])) == ["a=1", "b=1"])
     }
@@ -220,7 +220,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         #expect(try keys(a, Copied("b")) == ["a=1"])
     }
 
-    @Test func aLockWithoutAPrepareIsNoVoteAndEnds() throws {
+    @Test func lockWithoutPrepareDoesNotCountAsVoteAndIsReleased() throws {
         let lock = Mutation.twoPhase(.lock(id(1), ReadWriteSet([bytes("a")], isExclusive: true), milliseconds: 1000))
         #expect(
             try keys(Copied("a", snapshot: [.request("INCR a"), lock, .request("INCR a")]), Copied("b", log: [prepare(1, "INCR b")])) == [
@@ -228,7 +228,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
             ])
     }
 
-    @Test func aLongCommandIsFinished() throws {
+    @Test func rollForwardFinishesLongCommand() throws {
         let members = (0..<300).map { "m\($0)" }.joined(separator: " ")
         let a = try Copied("a", log: [.request("SADD a \(members)")], workMax: 50)
         #expect(try RollForward([a.shard]).run()["a"]?.isEmpty == false)
@@ -236,7 +236,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         #expect(try a.query("SELECT count(*) FROM elements") == "300")
     }
 
-    @Test func aPageThatIsDamagedOrOutOfOrderIsRefused() throws {
+    @Test func damagedOrOutOfOrderLogPageIsRefused() throws {
         let directory = TemporaryDirectory()
         let fetched = BackupLog(path: directory.path + "/log", after: Slot(1), environment: .onRealFileSystem())
         let page = LogPage([set(2, "k", "v"), set(3, "k", "w")], lastAvailableSlot: Slot(9)).bytes

@@ -18,11 +18,11 @@ import Testing
         "key = 'a' AND 1 UNION SELECT * FROM strings", "1 -- AND key = 'a'", "1 /* AND key = 'a' AND */", "1 ORDER BY 1 AND key = 'a'",
         "key = x'61'", "key = \"value\"", "key = 'a", "monkey = 'a'", "",
     ])
-    func aConditionThatMayNeedOtherKeysIsNone(condition: String) {
+    func conditionThatMayReadOtherKeysIsNotALookUp(condition: String) {
         #expect(SQLLookUp(arguments: ["SELECT * FROM strings WHERE " + condition]) == nil)
     }
 
-    @Test func joinsAndSeveralQueriesAreNone() {
+    @Test func joinsAndMultipleQueriesAreNotLookUps() {
         for source in ["strings, set_members", "strings JOIN keys USING (key)", "low.strings"] {
             #expect(SQLLookUp(arguments: ["SELECT * FROM \(source) WHERE key = 'a'"]) == nil)
         }

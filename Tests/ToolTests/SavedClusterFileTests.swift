@@ -16,14 +16,14 @@ import Testing
         """
 
     @Test(arguments: ["", "users-file: \"my \\\"users\\\": #1\"\n", "tls: certs\n", "tls: { certificates: /a b, plain: accept }\n"])
-    func itDescribesTheSameCluster(access: String) throws {
+    func savedFileDescribesSameCluster(access: String) throws {
         let file = try ParsedFile(text: plain + access)
         let saved = SavedClusterFile.text(of: file)
         #expect(try ParsedFile(text: saved).cluster == file.cluster)
         #expect(!saved.contains("hunter2"))
     }
 
-    @Test func itHasNoPasswordsAndStillAsksForUsers() throws {
+    @Test func savedFileHasNoPasswordsButStillRequiresUsers() throws {
         let hash = String(repeating: "5e", count: 32)
         let users = "users: |\n  user default off\n  user ann on >hunter2 #\(hash) ~* +@all\n"
         let saved = SavedClusterFile.text(of: try ParsedFile(text: plain + users))

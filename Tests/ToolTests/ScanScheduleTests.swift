@@ -22,7 +22,7 @@ import Testing
         return counts
     }
 
-    @Test mutating func anIdleSourceIsAskedRarely() {
+    @Test mutating func idleSourceIsPolledAndScannedRarely() {
         #expect(follow(seconds: 40).scans <= 6)
         follow(seconds: 43_200)
         #expect(follow(seconds: 86_400) == (polls: 1440, scans: 6))

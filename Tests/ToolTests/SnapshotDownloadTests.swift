@@ -109,20 +109,20 @@ private final class OneNode: BackupSource {
 
 @Suite("A backup's downloads of snapshots")
 struct SnapshotDownloadTests {
-    @Test func asManyChunksAreInFlightAsAReplicaTakes() throws {
+    @Test func downloadKeepsMaximumNumberOfChunksInFlight() throws {
         let node = try OneNode()
         #expect(try node.backUp() == [node.snapshot, node.snapshot])
         #expect(node.inFlightMax == 32)
     }
 
-    @Test func aBusyReplicaGetsFewerReadsOfTheSameSnapshot() throws {
+    @Test func downloadFromBusyReplicaSlowsDownWithoutRestarting() throws {
         let node = try OneNode()
         node.refusal = { offset, inFlight in offset > 3 * OneNode.chunkBytes && inFlight > 2 ? "BUSY try again" : nil }
         #expect(try node.backUp() == [node.snapshot, node.snapshot])
         #expect(node.requests.filter { $0[0] != "READ" } == [["a"], ["b"]])
     }
 
-    @Test(arguments: ["BUSY try again", "ERR it is not kept any more"]) func aLastingRefusalEndsTheBackupWithItsText(text: String) throws {
+    @Test(arguments: ["BUSY try again", "ERR it is not kept any more"]) func persistentRefusalFailsBackupWithItsMessage(text: String) throws {
         let node = try OneNode()
         node.refusal = { offset, _ in offset > 3 * OneNode.chunkBytes ? text : nil }
         let failure = #expect(throws: ExitFailure.self) { try node.backUp() }

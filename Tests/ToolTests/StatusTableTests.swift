@@ -45,21 +45,21 @@ import Testing
     }
 
     @Test(arguments: [("", "make"), (#""fetching": { "slot": 9, "storedBytes": 0, "byteCount": 9 },"#, "receive")])
-    func aDiskWithoutRoomForASnapshotIsNamedWithWhatItLacks(fetching: String, verb: String) throws {
+    func findingReportsFreeSpaceNeededForSnapshot(fetching: String, verb: String) throws {
         let fields = #""boot": 1, \#(fetching) "snapshotLacks": { "bytes": 5242880, "inodes": 0 }"#
         let status = status(of: "dc1", peer: "dc2", role: "follower", applied: 1).replacing(#""boot": 1"#, with: fields)
         let findings = ClusterDiagnosis(try cluster([answer(1, #""status": \#(status)"#)])).findingsBesideTable
         #expect(findings.map(\.text).contains("dc1 needs 5 MiB more room on its disk to \(verb) a snapshot of shard1."))
     }
 
-    @Test(arguments: [(89, false), (90, true)]) func aNodeNearItsLimitOfClientsIsNamed(count: Int, isNamed: Bool) throws {
+    @Test(arguments: [(89, false), (90, true)]) func nodeNearClientLimitIsReported(count: Int, isNamed: Bool) throws {
         let status = status(of: "dc1", peer: "dc2", role: "leader", applied: 1)
             .replacing(/"clients": \d+/, with: #""clients": \#(count), "clientsMax": 100"#)
         let findings = ClusterDiagnosis(try cluster([answer(1, #""status": \#(status)"#)])).findingsBesideTable
         #expect(findings.contains { $0.text.hasSuffix("has \(count) of the 100 clients that it takes.") } == isNamed)
     }
 
-    @Test func thePictureShowsLeadersLagAndWhoIsDown() throws {
+    @Test func tableShowsLeadersLagAndDownNodes() throws {
         let cluster = try cluster([
             answer(1, #""status": \#(status(of: "dc1", peer: "dc2", role: "leader", applied: 12))"#),
             answer(2, #""status": \#(status(of: "dc2", peer: "dc1", role: "follower", applied: 9))"#),
@@ -81,7 +81,7 @@ import Testing
                 """)
     }
 
-    @Test func aHalfUpgradedClusterSaysWhoIsStillToCome() throws {
+    @Test func tableListsNodesNotYetUpgraded() throws {
         func answer(_ number: Int, isNew: Bool, level: Int) -> String {
             let status = status(of: "dc\(number)", peer: "dc2", role: "follower", applied: 1)
             let upgraded = status.replacing(#""version": "0.1.0""#, with: #""version": "0.2.0", "supportedFeatureLevel": 2"#)
@@ -112,7 +112,7 @@ import Testing
             "follower, fetches a snapshot 42 %"
         ),
     ])
-    func whatAReplicaLacksIsMarked(fields: String, mark: String) throws {
+    func tableMarksFullDiskLearnerAndSnapshotFetch(fields: String, mark: String) throws {
         let status = status(of: "dc1", peer: "dc2", role: "follower", applied: 1).replacing(#""boot": 1"#, with: #""boot": 1, \#(fields)"#)
         #expect(try cluster([answer(1, #""status": \#(status)"#)]).table().contains(mark + "\n"))
     }
@@ -123,7 +123,7 @@ import Testing
         ("tcp", [false, false, true, true], "dc2 TCP, no UDP"), ("tcp", [true, false, true, true], "dc2 TCP, no UDP to dc2"),
         ("down", [false, false, true, false], "dc2 down, no UDP, no TCP to dc2"), ("down", [false, false, false, false], "dc2 down"),
     ])
-    func whatDoesNotPassBetweenTwoNodesIsSaid(path: String, ways: [Bool], text: String) throws {
+    func tableShowsBlockedProtocolsAndDirections(path: String, ways: [Bool], text: String) throws {
         let fields = zip(["hearsByUDP", "reachesByUDP", "hearsByTCP", "reachesByTCP"], ways).map { #""\#($0)": \#($1)"# }.joined(
             separator: ", ")
         let status = status(of: "dc1", peer: "dc2", role: "follower", applied: 1)
@@ -131,7 +131,7 @@ import Testing
         #expect(try cluster([answer(1, #""status": \#(status)"#)]).table().contains("   \(text)\n"))
     }
 
-    @Test func theMergedDocumentReadsBackAsItWas() throws {
+    @Test func clusterStatusRoundTripsThroughJSON() throws {
         let cluster = try cluster([answer(1, #""status": \#(status(of: "dc1", peer: "dc2", role: "leader", applied: 12))"#)])
         #expect(try JSONDecoder().decode(ClusterStatus.self, from: Data(JSONText.of(cluster).utf8)) == cluster)
     }

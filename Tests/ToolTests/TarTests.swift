@@ -28,7 +28,7 @@ import Testing
         #expect(TarHeader(header.fileBlock(mode: 0o600, modifiedAt: 1)) == header)
     }
 
-    @Test func onlyTheWholeStreamIsTaken() throws {
+    @Test func truncatedOrMalformedStreamIsRefused() throws {
         let bytes = member("./nightly/a") + member("./nightly/b", "last") + end
         #expect(try String(contentsOfFile: unpack(bytes) + "/b", encoding: .utf8) == "last")
         for count in stride(from: 0, to: bytes.count, by: 512).flatMap({ [$0, $0 + 1, $0 + 511] }).dropFirst() {
@@ -40,14 +40,14 @@ import Testing
         #expect(try unpack([]).contains("is empty") && unpack([0x1F, 0x8B, 8]).contains("gzip -d"))
     }
 
-    @Test func noNameLeadsOutOfTheDirectory() throws {
+    @Test func pathThatEscapesDirectoryIsRefused() throws {
         for name in ["../out", "a/../../out", "../\u{301}out", root + "/out", ""] {
             #expect(try unpack(member(name) + end).contains("leads out"))
             #expect(try FileManager.default.contentsOfDirectory(atPath: root).sorted() == ["in", "stream"])
         }
     }
 
-    @Test func whatMacOSAddsIsSkipped() throws {
+    @Test func macOSMetadataEntriesAreSkipped() throws {
         var attributes = member("PaxHeader/b", "28 SCHILY.xattr.a=\n9 size=1\n" + "20 path=./nightly/b\n")
         // Change the entry's type to `x`. The opposite change to the name keeps the checksum valid.
         attributes[156] += 72

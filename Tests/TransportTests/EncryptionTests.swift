@@ -84,7 +84,7 @@ private final class Certificates: Sendable {
     }
 
     /// Two nodes of a cluster that is switching to encryption: one does not encrypt yet, or both still accept plain text.
-    @Test(arguments: [(true, false), (false, true), (true, true)]) func aClusterChangesOverNodeByNode(first: Bool, second: Bool)
+    @Test(arguments: [(true, false), (false, true), (true, true)]) func encryptionCanBeEnabledNodeByNode(first: Bool, second: Bool)
         async throws
     {
         let certificates = try Certificates()
@@ -135,7 +135,7 @@ private final class Certificates: Sendable {
         }
     }
 
-    @Test func whoBelongsNotToTheClusterIsRefused() async throws {
+    @Test func peerWithAForeignExpiredOrMissingCertificateIsRefused() async throws {
         let (certificates, others) = (try Certificates(), try Certificates())
         let first = try certificates.encryption(of: "node1")
         try await expectRefusal(.certificate, "is not from this cluster's authority", first, try others.encryption(of: "node2"))
@@ -154,7 +154,7 @@ private final class Certificates: Sendable {
     }
 
     /// Node 3's certificate does not make its owner node 2.
-    @Test func aNodeCanNotTakeAnothersPlace() async throws {
+    @Test func nodeCannotImpersonateAnother() async throws {
         let certificates = try Certificates()
         let first = try certificates.encryption(of: "node1")
         try certificates.give("node2", the: "node3")
@@ -177,7 +177,7 @@ private final class Certificates: Sendable {
     }
 
     /// Node 2's key does not let its owner speak for node 3.
-    @Test func aDatagramSpeaksForTheOwnerOfItsKey() async throws {
+    @Test func datagramNamingAnotherSenderThanItsKeysOwnerIsDropped() async throws {
         let certificates = try Certificates()
         let description = try await loopbackCluster(nodes: 3)
         let node = try await RunningNode(

@@ -66,7 +66,7 @@ import Testing
         for node in [leader, follower] { try await node.stop() }
     }
 
-    @Test func oneTurnsMessagesShareDatagrams() async throws {
+    @Test func messagesOfOneFlushShareDatagrams() async throws {
         try await run(try await loopbackCluster()) { nodes in
             try await waitForPath(.udp, from: nodes[0], to: id(2))
             let small = small
@@ -86,7 +86,7 @@ import Testing
         }
     }
 
-    @Test func aMessageBehindTheLinksOwnInOneDatagramIsHeard() async throws {
+    @Test func messageAfterALinkMessageInOneDatagramIsDelivered() async throws {
         let description = try await loopbackCluster()
         try await run(description) { nodes in
             let peer = FrameCodec(cluster: description, node: id(2))
@@ -128,7 +128,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [ClusterSettings.Transport.udp, .tcp]) func nodesComeToSpeakTheNewestVersion(transport: ClusterSettings.Transport)
+    @Test(arguments: [ClusterSettings.Transport.udp, .tcp]) func nodesNegotiateTheNewestVersion(transport: ClusterSettings.Transport)
         async throws
     {
         try await run(try await loopbackCluster(transport: transport)) { nodes in
@@ -189,7 +189,7 @@ import Testing
     }
 
     /// A peer without a datagram socket simulates a network that blocks datagrams.
-    @Test func whereDatagramsAreLostEverythingGoesByStreamUntilTheyAreBack() async throws {
+    @Test func transportFallsBackToStreamsWhileDatagramsAreLost() async throws {
         let description = try await loopbackCluster()
         var withoutDatagrams = description.settings
         withoutDatagrams.transport = .tcp
@@ -212,7 +212,7 @@ import Testing
         try await first.stop()
     }
 
-    @Test func aPortThatIsTakenIsNamed() async throws {
+    @Test func errorNamesThePeerPortThatIsInUse() async throws {
         let description = try await loopbackCluster()
         let group = MultiThreadedEventLoopGroup.singleton
         let node = try await RunningNode(description, id(1), on: group.next())

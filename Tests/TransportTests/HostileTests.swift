@@ -49,7 +49,7 @@ import Testing
     }
 
     /// The node's peer is down, so echoes are the only frames that it sends.
-    @Test func bytesThatArriveWithoutAProbeAreEchoed() async throws {
+    @Test func partialFrameRepeatsTheLastEcho() async throws {
         let description = try await loopbackCluster()
         let node = try await RunningNode(description, id(1), on: MultiThreadedEventLoopGroup.singleton.next())
         let peer = FrameCodec(cluster: description, node: id(2))
@@ -62,7 +62,7 @@ import Testing
     }
 
     /// The namesake belongs to another cluster of the same name. It has the ID of a peer that is down, or of a node that was removed.
-    @Test(arguments: [2, 3]) func aNamesakeGetsNoAnswerAndIsNotTakenForThePeer(number: Int) async throws {
+    @Test(arguments: [2, 3]) func nodeOfASameNamedClusterIsNotMistakenForThePeer(number: Int) async throws {
         let theirs = try await loopbackCluster(nodes: 3)
         let ours = ClusterDescription(name: theirs.name, nodes: theirs.nodes.dropLast(), shards: [], settings: theirs.settings)
         var limits = TransportLimits.quick
@@ -85,7 +85,7 @@ import Testing
     }
 
     /// The connection is accepted before the transport stops, and opened after that, when nothing would handle it any more.
-    @Test func aConnectionThatComesWithTheStopIsClosed() async throws {
+    @Test func connectionAcceptedDuringStopIsClosed() async throws {
         let description = try await loopbackCluster()
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let node = try await RunningNode(description, id(1), on: group.next())
@@ -101,7 +101,7 @@ import Testing
         try await group.shutdownGracefully()
     }
 
-    @Test func wrongDatagramsAreCountedAndDropped() async throws {
+    @Test func invalidDatagramsAreCountedAndDropped() async throws {
         try await withPair { description, first, _ in
             for (reason, bytes) in wrongFrames(description) {
                 try await Stranger.sendDatagram(bytes, to: description.nodes[0].peer)
@@ -111,7 +111,7 @@ import Testing
         }
     }
 
-    @Test func aStreamEndsAtItsFirstWrongFrame() async throws {
+    @Test func streamClosesAtItsFirstInvalidFrame() async throws {
         try await withPair { description, first, _ in
             for (reason, bytes) in wrongFrames(description) {
                 let stranger = try await Stranger.connect(to: description.nodes[0].peer)
@@ -123,7 +123,7 @@ import Testing
         }
     }
 
-    @Test func anAnnouncedLengthBeyondTheLimitEndsTheStreamAtOnce() async throws {
+    @Test func oversizedFrameLengthClosesTheStreamImmediately() async throws {
         try await withPair { description, first, _ in
             var header = FrameCodec(cluster: description, node: id(2)).frame(to: id(1))
             header.setInteger(UInt32.max, at: 14, endianness: .little)
@@ -134,7 +134,7 @@ import Testing
         }
     }
 
-    @Test func aConnectionThatSaysNothingIsClosed() async throws {
+    @Test func silentInboundConnectionIsClosed() async throws {
         var limits = TransportLimits.quick
         limits.firstFrameTimeout = .milliseconds(100)
         try await withPair(limits: limits) { description, first, second in
@@ -185,7 +185,7 @@ import Testing
     }
 
     /// The peer's process is suspended, or its machine has failed without closing the connection. Its kernel may still accept bytes.
-    @Test func aConnectionThatNobodyAnswersIsGivenUp() async throws {
+    @Test func unansweredConnectionIsRedialed() async throws {
         var limits = TransportLimits.quick
         limits.streamSilenceMax = .milliseconds(100)
         let description = try await loopbackCluster()
@@ -199,7 +199,7 @@ import Testing
         try await mute.close()
     }
 
-    @Test func theEndOfAPeerIsReported() async throws {
+    @Test func closedStreamOfAStoppedPeerIsReported() async throws {
         let description = try await loopbackCluster()
         let group = MultiThreadedEventLoopGroup.singleton
         let first = try await RunningNode(description, id(1), on: group.next(), limits: .quick)
@@ -235,7 +235,7 @@ import Testing
     }
 
     /// A suspended process or machine finds its peers' answers when it resumes. It must not reconnect, which would lose queued messages.
-    @Test func anOwnPauseIsNotTakenForAPeersSilence() async throws {
+    @Test func localPauseIsNotMistakenForAPeersSilence() async throws {
         var limits = TransportLimits.quick
         limits.streamSilenceMax = .milliseconds(200)
         limits.inboundSilenceMax = .milliseconds(200)

@@ -25,7 +25,7 @@ import Testing
         try await second.stop()
     }
 
-    @Test func theLimitsHoldTheLargestEntryOfThatRelease() {
+    @Test func limitsFitTheLargestEntryOfAnOlderRelease() {
         let limits = TransportLimits()
         #expect(limits.longMessageByteCountMax >= 64 << 20 + 1024)
         #expect(limits.frameByteCountMax >= limits.longMessageByteCountMax + limits.frameByteCountAim + 1024)

@@ -7,7 +7,7 @@ import Testing
 /// Tests links on which only one protocol gets through, or only in one direction.
 @Suite struct LinkHealthTests {
     /// A node that accepts no connections simulates a firewall in front of its TCP port.
-    @Test func eachEndSaysWhichWayStreamsDoNotPass() async throws {
+    @Test func eachNodeReportsWhichStreamDirectionIsBlocked() async throws {
         let description = try await loopbackCluster()
         let group = MultiThreadedEventLoopGroup.singleton
         var limits = TransportLimits.quick
@@ -33,7 +33,7 @@ import Testing
         try await second.stop()
     }
 
-    @Test func aWayIsMissingOnceNothingHasPassedForLongerThanTheLimit() {
+    @Test func directionCountsAsDownAfterSilenceBeyondTheLimit() {
         let start = NIODeadline.uptimeNanoseconds(1_000_000_000)
         let limit = TimeAmount.seconds(2)
         var health = LinkHealth(since: start)

@@ -37,7 +37,7 @@ private final class NameServer: Sendable {
 }
 
 @Suite struct PeerNameTests {
-    @Test func aPeerIsFoundAgainThoughNoNameServerAnswers() async throws {
+    @Test func peerIsReconnectedWhileTheNameServerIsDown() async throws {
         let description = try await loopbackCluster(host: "localhost")
         let group = MultiThreadedEventLoopGroup.singleton
         let names = NameServer()
@@ -64,7 +64,7 @@ private final class NameServer: Sendable {
         try await again.stop()
     }
 
-    @Test func aNodeThatStopsLeavesALookUpBehind() async throws {
+    @Test func stopDoesNotWaitForAPendingLookup() async throws {
         let description = try await loopbackCluster(host: "localhost")
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let names = NameServer()

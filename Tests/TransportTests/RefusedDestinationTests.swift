@@ -18,7 +18,7 @@ import Testing
         return ClusterDescription(name: description.name, nodes: Array(nodes), shards: [], settings: description.settings)
     }
 
-    @Test func anErrorOfOneDestinationCostsTheOtherPeersNothing() async throws {
+    @Test func sendErrorForOnePeerDoesNotAffectOthers() async throws {
         let description = try await cluster()
         let group = MultiThreadedEventLoopGroup.singleton
         let first = try await RunningNode(description, id(1), on: group.next())

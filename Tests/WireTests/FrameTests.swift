@@ -9,7 +9,7 @@ import Testing
     let sender = FrameCodec(cluster: cluster(), node: one)
     let receiver = FrameCodec(cluster: cluster(), node: two)
 
-    @Test(arguments: 1...20 as ClosedRange<UInt64>) func everyMessageComesBackAsItWas(seed: UInt64) throws {
+    @Test(arguments: 1...20 as ClosedRange<UInt64>) func everyMessageRoundTrips(seed: UInt64) throws {
         var maker = MessageMaker(seed: seed)
         let sections = maker.sections()
         #expect(try receiver.sections(in: sender.frame(of: sections)) == sections)
@@ -20,7 +20,7 @@ import Testing
         #expect(try receiver.sections(in: sender.frame(of: [])) == [])
     }
 
-    @Test(arguments: 1...2 as ClosedRange<UInt64>) func aFrameCutAnywhereIsRefused(seed: UInt64) {
+    @Test(arguments: 1...2 as ClosedRange<UInt64>) func frameTruncatedAnywhereIsRefused(seed: UInt64) {
         var maker = MessageMaker(seed: seed)
         let frame = sender.frame(of: maker.sections())
         let accepted = (0..<frame.readableBytes).filter { length in
@@ -50,7 +50,7 @@ import Testing
         }
     }
 
-    @Test func garbageIsNotOurs() {
+    @Test func randomBytesAreRefusedAsNotOurProtocol() {
         var maker = MessageMaker(seed: 7)
         for _ in 0..<500 {
             let garbage = ByteBuffer(bytes: maker.bytes(200))
@@ -67,19 +67,19 @@ import Testing
         #expect(error?.description == "protocol version 9, where this node speaks versions 3 to 5")
     }
 
-    @Test func flagsAreKeptForLater() {
+    @Test func reservedFlagsAreRefused() {
         var frame = sender.frame(of: [.link(.greeting)])
         frame.setInteger(1 as UInt8, at: 5)
         #expect(throws: WireError.flags(1)) { try receiver.frame(datagram: frame) }
     }
 
-    @Test func anotherClusterIsForeign() {
+    @Test func frameOfAnotherClusterIsRefused() {
         let foreigner = FrameCodec(cluster: cluster("other"), node: one)
         #expect(throws: WireError.foreignCluster) { try receiver.frame(datagram: foreigner.frame(of: [.link(.greeting)])) }
     }
 
     @Test(arguments: [["low: a..m", "high: m..z"], ["low: a..n", "other: n..z"], ["low: a..n"]])
-    func aClusterFileWithOtherShardsIsForeign(shards: [String]) throws {
+    func frameFromAClusterWithOtherShardsIsRefused(shards: [String]) throws {
         let own = FrameCodec(cluster: cluster(shards: ["low: a..n", "high: n..z"]), node: two)
         let same = FrameCodec(cluster: cluster(shards: ["high: n..z", "low: a..n"]), node: one)
         #expect(try own.sections(in: same.frame(of: [.link(.greeting)])) == [.link(.greeting)])
@@ -123,7 +123,7 @@ import Testing
         #expect(throws: WireError.malformed("bytes after the frame")) { try receiver.frame(datagram: frame) }
     }
 
-    @Test func theFormatIsWhatItWas() {
+    @Test func frameEncodingMatchesTheGoldenBytes() {
         let ballot = Ballot(round: 5, node: one)
         let entry = Entry(ballot: ballot, stamp: Stamp(rawValue: 9), content: .command([0xAA, 0xBB]))
         let accept = Accept(ballot: ballot, ballotFirst: Slot(2), chosenUpTo: Slot(3), first: Slot(4), entries: [entry])

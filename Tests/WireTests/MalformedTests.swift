@@ -60,7 +60,7 @@ import Testing
         }
     }
 
-    @Test func aKindThatNobodyKnowsIsRefused() {
+    @Test func unknownSectionKindIsRefused() {
         #expect(throws: WireError.malformed("section of kind 255")) {
             try receiver.sections(in: frame(payload: section(kind: 255, body: [])))
         }
@@ -78,7 +78,7 @@ import Testing
         }
     }
 
-    @Test func hugeCountsAreRefusedBeforeMemoryIsSetAside() {
+    @Test func hugeCountsAreRefusedBeforeAllocation() {
         let ballot = number(1 as UInt64) + number(1 as UInt16)
         let slot = number(1 as UInt64)
         let huge = number(UInt32.max)
@@ -112,7 +112,7 @@ import Testing
         }
     }
 
-    @Test func aFlagIsZeroOrOne() {
+    @Test func flagOtherThanZeroOrOneIsRefused() {
         let body = prefix + number(1 as UInt64) + number(1 as UInt16) + number(1 as UInt64) + [2]
         #expect(throws: WireError.malformed("a flag that is neither 0 nor 1")) {
             try receiver.sections(in: frame(payload: section(kind: 8, body: body)))

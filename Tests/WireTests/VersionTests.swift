@@ -18,7 +18,7 @@ import Testing
         try receiver.heard(sender.hello, from: one)
     }
 
-    @Test(arguments: 1...20 as ClosedRange<UInt64>, [4, 5] as [UInt8]) func everyMessageComesBackAsItWas(seed: UInt64, newest: UInt8) throws
+    @Test(arguments: 1...20 as ClosedRange<UInt64>, [4, 5] as [UInt8]) func everyMessageRoundTripsInNewerVersions(seed: UInt64, newest: UInt8) throws
     {
         let receiver = FrameCodec(cluster: cluster(), node: two, newestVersion: newest)
         try sender.heard(receiver.hello, from: two)
@@ -32,7 +32,7 @@ import Testing
     }
 
     /// Two nodes of any release speak the first version after a reconnect.
-    @Test(arguments: [false, true]) func noVersionLosesWhatReadsRestOn(isNewest: Bool) throws {
+    @Test(arguments: [false, true]) func everyVersionKeepsReadLeaseFieldsOrDropsTheProbe(isNewest: Bool) throws {
         if isNewest { try greet() }
         var maker = MessageMaker(seed: 1)
         let (from, to, ballot) = (maker.identity(one), maker.identity(two), maker.ballot())
@@ -68,7 +68,7 @@ import Testing
         #expect(accepted.isEmpty)
     }
 
-    @Test func aPeerIsSpokenToInTheFirstVersionUntilItSaysThatItKnowsMore() throws {
+    @Test func firstVersionIsUsedUntilThePeersHelloArrives() throws {
         #expect(version(of: sender.frame(of: [])) == 3)
         try sender.heard(receiver.hello, from: two)
         #expect(version(of: sender.frame(of: [])) == 5)
@@ -77,7 +77,7 @@ import Testing
     }
 
     /// The probes of the first release contain zeros in place of the hello.
-    @Test func aPeerOfTheFirstReleaseIsSpokenToInItsVersion() throws {
+    @Test func peerOfTheFirstReleaseGetsTheFirstVersion() throws {
         try greet()
         try sender.heard(nil, from: two)
         #expect(version(of: sender.frame(of: [])) == 3)
@@ -102,7 +102,7 @@ import Testing
 
     /// Between a reconnect and the next hello, two new nodes speak version 3. A snapshot request in that version does not contain the
     /// feature level of its sender.
-    @Test func aRequestForASnapshotIsReadAtTheLevelOfItsSendersLastHello() throws {
+    @Test func oldVersionSnapshotRequestGetsTheLevelOfTheLastHello() throws {
         let request = SnapshotRequest(atLeast: 5, slot: 0, offset: 0, supportedLevel: FeatureLevel.newest.rawValue)
         let need = Section.service(.snapshotWanted(request), ShardID(rawValue: 1))
         let old = SnapshotRequest(atLeast: 5, slot: 0, offset: 0, supportedLevel: FeatureLevel.v1.rawValue)
@@ -139,7 +139,7 @@ import Testing
         #expect(throws: WireError.foreignCluster) { try receiver.frame(datagram: sender.frame(of: [])) }
     }
 
-    @Test func theMapsTellClustersApartWhereAnIdentityIsUnknown() throws {
+    @Test func mapIdentitySeparatesClustersIfClusterIdentityIsUnknown() throws {
         (receiver.clusterIdentity, receiver.mapIdentity) = (7, 1)
         try greet()
         sender.mapIdentity = 2
@@ -169,7 +169,7 @@ import Testing
         #expect(throws: WireError.misnamedSender(one)) { try receiver.heard(reordered.hello, from: one) }
     }
 
-    @Test func theHeaderOfVersion4IsWhatItWas() throws {
+    @Test func version4HeaderMatchesTheGoldenBytes() throws {
         let receiver = FrameCodec(cluster: cluster(), node: two, newestVersion: 4)
         sender.clusterIdentity = 0x0102_0304_0506_0708
         try sender.heard(receiver.hello, from: two)

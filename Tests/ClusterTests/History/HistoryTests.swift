@@ -46,7 +46,7 @@ extension Cluster {
 extension ClusterTests {
     @Suite("shows a key's past")
     struct KeysPast {
-        @Test(.timeLimit(.minutes(5))) func writesThatShareAnEntryKeepTheirOwnRows() async throws {
+        @Test(.timeLimit(.minutes(5))) func historyListsEachWriteOfSharedLogEntrySeparately() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 cluster.insist("RPUSH", "list", "a")
@@ -72,7 +72,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(10))) func thePastOfRandomCommandsIsWhatClientsHaveRead() async throws {
+        @Test(.timeLimit(.minutes(10))) func historyOfRandomCommandsMatchesWhatClientsRead() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 cluster.insist("DBSIZE")
@@ -115,7 +115,7 @@ extension ClusterTests {
         }
 
         /// A restored node's log starts from a table state that the node no longer has, as a compacted log does.
-        @Test(.timeLimit(.minutes(10))) func withoutAnOlderTableNoValueIsMadeUp() async throws {
+        @Test(.timeLimit(.minutes(10))) func historyWithoutBaseTableShowsOnlyTrueValues() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 cluster.insist("MSET", "a1", "100", "n1", "100")
@@ -145,7 +145,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func theEntryOfALongFlushAcrossShardsUndoesIt() async throws {
+        @Test(.timeLimit(.minutes(5))) func restoreBeforeLongCrossShardFlushRecoversKeys() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: \"..n\" }\n  high: { keys: \"n..\" }")) { cluster in
                 try cluster.startAll()
                 cluster.insist("EVAL", "for i = 1, 3000 do redis.call('SET', 'a' .. i, i) end", "1", "a1")
@@ -172,7 +172,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func theFileOfOneShardDeletesNoKeyOfAnother() async throws {
+        @Test(.timeLimit(.minutes(3))) func keyRestoreFromOneShardFileLeavesOtherShardsAlone() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: \"..n\" }\n  high: { keys: \"n..\" }")) { cluster in
                 try cluster.startAll()
                 cluster.insist("MSET", "a", "1", "n", "1")
@@ -186,7 +186,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aTransactionInFlightAtTheEndOfTheLogIsNoGap() async throws {
+        @Test(.timeLimit(.minutes(3))) func historyWorksWhenLogEndsInsideTransaction() async throws {
             try await withCluster(try Cluster(shards: "  low: { keys: ..n }\n  high: { keys: n.. }")) { cluster in
                 try cluster.startServing()
                 let follower = try cluster.follow()
@@ -204,7 +204,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aNodeThatIsBehindRestoresNoLaterInstant() async throws {
+        @Test(.timeLimit(.minutes(3))) func restoreFromLaggingNodeRefusesTimeBeyondItsLog() async throws {
             try await withCluster(try Cluster(shards: "  all: { keys: '*', leader: dc1 }")) { cluster in
                 let behind = cluster.nodes[2]
                 try cluster.startServing()
@@ -229,7 +229,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func goingBackGivesTheValueAboveUnlessALineHasWaited() async throws {
+        @Test(.timeLimit(.minutes(5))) func sqlBeforeAChangeShowsPreviousValueUnlessItWaited() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: \"..n\" }\n  high: { keys: \"n..\" }")) { cluster in
                 try cluster.startAll()
                 cluster.insist("MSET", "a", "0", "n", "0")
@@ -251,7 +251,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aDraftThatIsFlushedIsBuiltAgain() async throws {
+        @Test(.timeLimit(.minutes(3))) func keyRestoreRebuildsDraftKeyThatWasFlushed() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 for part in 1...10 {
@@ -266,7 +266,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aDraftInABackupIsNeitherPutBackNorExported() async throws {
+        @Test(.timeLimit(.minutes(3))) func draftKeyInBackupIsNeitherRestoredNorExported() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 cluster.insist("MSET", "kept", "1", "decree-restore:8123456789abcdef", "half")
@@ -278,7 +278,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func anIndexThatOnlyTheShellKnowsIsNamed() async throws {
+        @Test(.timeLimit(.minutes(3))) func exportReportsIndexThatNeedsShellOnlyFunction() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 cluster.insist("SET", "kept", "1")
@@ -289,7 +289,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func keysThatExpireMeanwhileEndNoRestore() async throws {
+        @Test(.timeLimit(.minutes(3))) func keyRestoreContinuesWhenKeysExpireMeanwhile() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 for part in 0..<4 {
@@ -304,7 +304,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func aRestoreDoesNotLeaveASilentNode(disconnects: Bool) async throws {
+        @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func keyRestoreDoesNotRetryWriteWithUnknownOutcome(disconnects: Bool) async throws {
             let shard = "  low: { keys: \"*\", leader: dc2 }"
             try await withCluster(try Cluster(shards: shard, settings: "request-timeout: 2s")) { cluster in
                 try cluster.startAll()
@@ -324,7 +324,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aNodeThatIsBehindDeletesNoKey() async throws {
+        @Test(.timeLimit(.minutes(3))) func keyRestoreFromLaggingNodeDeletesNoKey() async throws {
             try await withCluster(try Cluster(shards: whole)) { cluster in
                 try cluster.startAll()
                 cluster.insist("SET", "a", "1", at: 2)
@@ -336,7 +336,7 @@ extension ClusterTests {
         }
 
         /// Each tool must see both keys exactly once, or fail, or report what is missing.
-        @Test(.timeLimit(.minutes(5))) func eachToolKnowsEachKindOfPath() async throws {
+        @Test(.timeLimit(.minutes(5))) func eachToolAcceptsOrRefusesEachKindOfDataPath() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 cluster.insist("SET", "a", "1")

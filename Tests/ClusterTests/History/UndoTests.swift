@@ -99,7 +99,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func oneCommandOfAPipelineIsUndoneAndThatUndoToo() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoRevertsOneCommandOfPipelineAndCanItselfBeUndone() async throws {
             try await withFollowedNode { cluster, _ in
                 try cluster.pipeline("SET price 10;SET price 11 EX 5000;SET order paid;SET price oops;SET other later")
                 let mistake = try cluster.lastCommand(of: "price")
@@ -115,7 +115,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func joinedCommandsAreUndoneOneByOneAndATransactionWhole() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoRevertsBatchedCommandsSinglyAndTransactionsWhole() async throws {
             try await withFollowedNode { cluster, _ in
                 try cluster.pipeline("MSET a1 1 z1 1;MSET a2 1 z2 1;MULTI;SET a3 1;SET z3 1;SET z4 1;EXEC;MSET a5 1 z5 1;RPUSH l x y z")
                 try cluster.pipeline("MSET a6 1 z6 1;LPOP l;LPOP l")
@@ -131,7 +131,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5)), arguments: ["FLUSHDB", "FLUSHALL"]) func aFlushOfAllTypesIsUndoneExceptForLaterWrites(flush: String)
+        @Test(.timeLimit(.minutes(5)), arguments: ["FLUSHDB", "FLUSHALL"]) func undoOfFlushRestoresAllTypesButKeepsLaterWrites(flush: String)
             async throws
         {
             try await withFollowedNode { cluster, _ in
@@ -151,7 +151,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aCommandThatHasWaitedCountsWhereItTookEffect() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoOrdersCommandThatWaitedForLockByWhenItRan() async throws {
             let shards = "  low: { keys: ..n, nodes: [dc1] }\n  high: { keys: n.., nodes: [dc2] }"
             try await withCluster(try Cluster(shards: shards)) { cluster in
                 try cluster.startAll()
@@ -176,7 +176,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aLaterWriteCountsWithoutAChangeUnlessItIsRefusedOrAPop() async throws {
+        @Test(.timeLimit(.minutes(3))) func laterNoOpWriteConflictsWithUndoUnlessRefusedOrAPop() async throws {
             try await withFollowedNode { cluster, _ in
                 try cluster.pipeline("SET again 1;RPUSH queue 1;HSET hash f 1;SADD set 1;SET flushed 1")
                 try cluster.pipeline("MULTI;DEL again queue;SET hash oops;SADD set 2;EXEC")
@@ -193,7 +193,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aChosenTransactionWithoutADecisionIsNoSuccess() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoFailsIfSelectedTransactionIsUndecided() async throws {
             let shards = "  low: { keys: ..n, nodes: [dc1] }\n  high: { keys: n.., nodes: [dc2] }"
             try await withCluster(try Cluster(shards: shards)) { cluster in
                 try cluster.startAll()
@@ -209,7 +209,7 @@ extension ClusterTests {
         }
 
         @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "cc") != nil, "no C compiler"))
-        func noSpanChoosesAmongStampsOfTheFuture() async throws {
+        func undoRefusesTimeRangeWhenStampsAreInTheFuture() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: twoShards)) { cluster in
                 try cluster.start(
                     cluster.nodes[0], with: try cluster.clockAhead(milliseconds: 3_600_000) + cluster.command(cluster.nodes[0]))
@@ -225,7 +225,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func joinedPopsAcrossShardsAreUndoneOneByOne() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoRevertsBatchedCrossShardPopsSingly() async throws {
             try await withFollowedNode { cluster, _ in
                 try cluster.pipeline((1...6).map { "RPUSH z\($0) x y" }.joined(separator: ";"))
                 try cluster.pipeline((1...6).map { "LMPOP 2 a\($0) z\($0) LEFT" }.joined(separator: ";"))
@@ -236,7 +236,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func theResultOfAnotherCommandIsNoDEL() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoCommandFilterDELSkipsDeletesByOtherCommands() async throws {
             try await withFollowedNode { cluster, _ in
                 try cluster.pipeline("MSET bad 1 a 1 b 1;XADD x 1-1 f v")
                 let since = cluster.reachedInstant()
@@ -248,7 +248,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func aShardThatTheSourceLacksHidesNoCommandAndNoLaterWrite() async throws {
+        @Test(.timeLimit(.minutes(5))) func undoReportsGapWhenSourceLacksRemovedShard() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: '*' }")) { cluster in
                 try cluster.startServing()
                 try cluster.pipeline("SET z old;DEL z")
@@ -268,7 +268,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aKeyThatChangesAfterThePlanIsLeftAlone() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoSkipsKeyThatChangesAfterPlanning() async throws {
             try await withFollowedNode { cluster, _ in
                 cluster.insist("EVAL", "for i = 10000, 29999 do redis.call('SET', 'a' .. i, i) end", "1", "a1")
                 let since = cluster.reachedInstant()
@@ -286,7 +286,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aLargeKeyThatMovesDuringItsUndoComesBackInTheAdvisedRun() async throws {
+        @Test(.timeLimit(.minutes(3))) func largeKeyThatMovesDuringUndoIsRestoredByRerun() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: '*' }")) { cluster in
                 try cluster.startServing()
                 // Each element fills one transaction of the undo.
@@ -317,7 +317,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aSourceThatIsBehindMissesNoWrite() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoFromLaggingSourceStillDetectsLaterWrites() async throws {
             try await withFollowedNode { cluster, follower in
                 try cluster.pipeline("SET a 1;SET b 1;SET c 1;DEL a;DEL b;DEL c")
                 let names = try ["a", "b", "c"].map(cluster.lastCommand)
@@ -344,7 +344,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aSpanChoosesByExactKeysAndSaysWhatItLacks() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoByTimeRangeSelectsExactKeysAndReportsGaps() async throws {
             try await withFollowedNode { cluster, _ in
                 let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
                 let odd: [UInt8] = [0x61, 0xFF, 0x2A]
@@ -378,7 +378,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func aLongLogBeginsAGenerationAndAnUndoGoesThroughBoth() async throws {
+        @Test(.timeLimit(.minutes(5))) func longLogStartsNewBackupGenerationAndUndoSpansBoth() async throws {
             try await withFollowedNode { cluster, _ in
                 try cluster.pipeline("SET a 1;SET b 1;DEL a b")
                 let mistake = try cluster.lastCommand(of: "a")
@@ -392,7 +392,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4))) func aGenerationStaysWhileItIsRead() async throws {
+        @Test(.timeLimit(.minutes(4))) func backupGenerationIsNotDeletedWhileBeingRead() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: twoShards)) { cluster in
                 try cluster.startServing()
                 let follower = try cluster.startFollower("--keep", "2s")
@@ -407,7 +407,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aBackupHasNoDeletedValue() async throws {
+        @Test(.timeLimit(.minutes(3))) func backupContainsNoDeletedValues() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: twoShards)) { cluster in
                 try cluster.startServing()
                 let fill =
@@ -427,7 +427,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4))) func aContinuousBackupTakesANewPasswordAndEndsWithAWrongOne() async throws {
+        @Test(.timeLimit(.minutes(4))) func continuousBackupRereadsPasswordAndExitsIfItIsWrong() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: twoShards)) { cluster in
                 try cluster.startServing()
                 let (file, operatorClient) = (cluster.directory + "/password", try RESPClient(cluster.nodes[0].client, seconds: 60))

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Pub/Sub between nodes")
 struct ClusterPubSubTests {
-    @Test func everyNodeCountsTheSubscribersOfAll() throws {
+    @Test func everyNodeCountsSubscribersOfAllNodes() throws {
         let network = try PubSubNetwork()
         let plain = try (0..<3).map { try network.subscriber(at: $0, "SUBSCRIBE", "news") }
         #expect(try network.count(of: "news", at: 0) == 1)
@@ -42,7 +42,7 @@ struct ClusterPubSubTests {
         #expect(try client.payloads().count == 1)
     }
 
-    @Test func countsFollowDeadRestartedAndRemovedNodes() throws {
+    @Test func subscriberCountsDropDeadRestartedAndRemovedNodes() throws {
         let network = try PubSubNetwork(count: 4)
         let clients = try (0..<4).map { try network.subscriber(at: $0, "SUBSCRIBE", "news") }
         network.run(milliseconds: 1000)
@@ -59,7 +59,7 @@ struct ClusterPubSubTests {
         #expect(try clients[0].payloads() == [])
     }
 
-    @Test func messagesGoAroundACutLink() throws {
+    @Test func messagesAreRelayedAroundCutLink() throws {
         let network = try PubSubNetwork(count: 6)
         let client = try network.subscriber(at: 1, "SUBSCRIBE", "news")
         for number in 0..<80 {
@@ -91,7 +91,7 @@ struct ClusterPubSubTests {
         #expect(try network.count(of: "other", at: 0) == 1)
     }
 
-    @Test func aLossOnManyChannelsSparesOnlyTheListenersToTheirOwnNode() throws {
+    @Test func lossOnManyChannelsDropsAllButNodeLocalSubscribers() throws {
         var limits = PubSubLimits()
         limits.backlogBytesMax = 1
         limits.lossReportBytesMax = 100
@@ -107,7 +107,7 @@ struct ClusterPubSubTests {
         #expect(try own.payloads() == [])
     }
 
-    @Test func aRestartedNodeGetsMoreCountsThanTheBacklogHolds() throws {
+    @Test func restartedNodeGetsSubscriberCountsLargerThanBacklog() throws {
         var limits = PubSubLimits()
         limits.backlogBytesMax = 1000
         limits.sendWindowBytes = 1000
@@ -121,7 +121,7 @@ struct ClusterPubSubTests {
         #expect(try network[1].ask("PUBSUB", "CHANNELS").hasPrefix("*1000\r\n"))
     }
 
-    @Test func anOlderNodeGetsPlainMessagesAndTheCountsAfterItsUpgrade() throws {
+    @Test func olderNodeGetsMessagesAndAfterUpgradeSubscriberCounts() throws {
         let network = try PubSubNetwork()
         network.olderNodes = [2]
         let clients = try (0..<3).map { try network.subscriber(at: $0, "SUBSCRIBE", "news") }

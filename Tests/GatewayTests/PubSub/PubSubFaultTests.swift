@@ -18,7 +18,7 @@ struct PubSubFaultTests {
     }
 
     /// Odd seeds use small limits. With even seeds no message may be lost.
-    @Test(arguments: UInt64(0)..<40) func messagesComeInOrderAndOnceOrTheSubscriberIsTold(seed: UInt64) throws {
+    @Test(arguments: UInt64(0)..<40) func messagesArriveInOrderOnceOrSubscriberGetsError(seed: UInt64) throws {
         var limits = PubSubLimits()
         if seed % 2 == 1 {
             limits.backlogBytesMax = 1500
