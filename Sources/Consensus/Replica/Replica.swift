@@ -175,7 +175,7 @@ final class Replica {
     /// or its clock, and before any message is sent. Otherwise another loop could still use a lease that a sent message has given up.
     private func publishLeaseToOtherEventLoops() {
         var terms: ReadLease.Terms?
-        let hasTime: Bool = status.leads == nil ? expiry.clockOffsetFromMonotonic != nil : expiry.canJudgeExpiryForReads(at: status.level)
+        let hasTime = status.leads == nil ? expiry.clockOffsetFromMonotonic != nil : expiry.canJudgeExpiryForReads(at: status.level)
         if !isClosed, status.readsUnder != nil, hasTime, !isServedKeyRangeUnknown, let endsAt = groupReadStatus.leaseEnd {
             terms = ReadLease.Terms(
                 endsAt: endsAt, chosenUpTo: status.chosenUpTo, lastPossiblyChosenSlot: status.horizon, featureLevel: status.level,
@@ -272,19 +272,19 @@ final class Replica {
 
     /// Whether all replicas that a write waits for, a quorum and every holder of a read lease, have a short round trip.
     var isQuorumLatencyLow: Bool {
-        let now: Instant = timing.now
+        let now = timing.now
         let (heard, needed): ([NodeID], Int) = group.accessWithoutCopying {
             ($0.followers(heardSince: now - $0.settings.electionTimeout * 2), $0.otherVotesNeeded)
         }
-        let holders: [NodeID] = group.accessWithoutCopying { $0.holders }
+        let holders = group.accessWithoutCopying { $0.holders }
         return proposalPacing.hasNearbyPeers(heard, atLeast: needed)
             && proposalPacing.hasNearbyPeers(holders, atLeast: holders.count)
     }
 
     /// Whether each follower that answers has a short round trip. Every entry travels to all of them.
     var areAllFollowersNearby: Bool {
-        let now: Instant = timing.now
-        let heard: [NodeID] = group.accessWithoutCopying { $0.followers(heardSince: now - $0.settings.electionTimeout * 2) }
+        let now = timing.now
+        let heard = group.accessWithoutCopying { $0.followers(heardSince: now - $0.settings.electionTimeout * 2) }
         return proposalPacing.hasNearbyPeers(heard, atLeast: heard.count)
     }
 
@@ -325,7 +325,7 @@ final class Replica {
 
     var groupReadStatus: ReadStatus {
         if let cachedGroupReadStatus { return cachedGroupReadStatus }
-        let status: ReadStatus = group.accessWithoutCopying { $0.readStatus }
+        let status = group.accessWithoutCopying { $0.readStatus }
         cachedGroupReadStatus = status
         return status
     }

@@ -180,7 +180,7 @@ package final class ShardServer: CommandExecutor {
     package func peerConnectionClosed(to node: NodeID) {
         shardClient.streamClosed(to: node)
         // A leader may have lost entries with the connection. A quiescent one has none in flight, and the input would only wake it.
-        let mayHaveLostEntries: Bool = replica.status.leads != nil && !replica.status.isQuiescent
+        let mayHaveLostEntries = replica.status.leads != nil && !replica.status.isQuiescent
         if replica.status.leader == node || mayHaveLostEntries { step(.streamClosed(node)) }
     }
 
@@ -336,7 +336,7 @@ package final class ShardServer: CommandExecutor {
 
     private func armTimer() {
         // Find the earliest deadline one by one, since `min` of many arguments would allocate an array in each turn of the event loop.
-        var deadline: Instant = replica.status.deadline
+        var deadline = replica.status.deadline
         func include(_ other: Instant?) { if let other, other < deadline { deadline = other } }
         include(replica.expiry.nextTickAt(under: replica.status.leads))
         include(replica.proposals.waitQueue.nextTimeoutCheckAt)

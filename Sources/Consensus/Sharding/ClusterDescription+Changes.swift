@@ -7,7 +7,7 @@ extension ClusterDescription {
 
     /// This description, but with the access settings of `running`, and with its other settings that change only on a restart.
     package func withSettings(of running: ClusterDescription) -> ClusterDescription {
-        let kept: ClusterSettings = running.settings.reloading(settings)
+        let kept = running.settings.reloading(settings)
         return ClusterDescription(name: name, nodes: nodes, shards: shards + removedShards, settings: kept).withAccess(of: running)
     }
 
@@ -35,7 +35,7 @@ extension ClusterDescription {
                     """
             }
         }
-        let added: [(name: String, text: String)] = next.history.addedRanges
+        let added = next.history.addedRanges
         if let lost = history.addedRanges.first(where: { range in !added.contains { $0 == range } }) {
             return "it changes the keys with which \(lost.name) was added: keep its line and added:, as DECREE CONFIG shows them"
         }

@@ -27,8 +27,8 @@ package struct ClusterDescription: Hashable, Sendable {
         self.users = users
         self.name = name
         self.nodes = nodes
-        let ordered: [ShardDescription] = ShardHistory.ordered(shards)
-        let existing: [ShardDescription] = ordered.filter { !$0.isRemoved }
+        let ordered = ShardHistory.ordered(shards)
+        let existing = ordered.filter { !$0.isRemoved }
         self.shards = existing
         removedShards = ordered.filter(\.isRemoved)
         history = ShardHistory(ordered)

@@ -55,7 +55,7 @@ package struct ClusterSettings: Hashable, Sendable {
 
     /// Returns these settings, with the values from `next` for those that can change without a restart.
     func reloading(_ next: ClusterSettings) -> ClusterSettings {
-        var settings: ClusterSettings = self
+        var settings = self
         settings.families = next.families
         settings.reads = next.reads
         settings.replacement = next.replacement

@@ -17,10 +17,10 @@ package struct KeyOwners: Hashable, Sendable {
     /// The index of the shard that owns the key, or nil. Ranges are ascending and disjoint, so only the first range that does not end
     /// before the key can hold it.
     package func ordinal(of key: [UInt8]) -> Int? {
-        var low: Int = 0
-        var high: Int = owners.count
+        var low = 0
+        var high = owners.count
         while low < high {
-            let middle: Int = (low + high) / 2
+            let middle = (low + high) / 2
             if owners[middle].keys.ends(before: key) { low = middle + 1 } else { high = middle }
         }
         return low < owners.count && !key.lexicographicallyPrecedes(owners[low].keys.lower) ? owners[low].ordinal : nil

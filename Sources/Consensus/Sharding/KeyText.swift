@@ -17,7 +17,7 @@ package enum KeyText {
             case "t"?: key.append(9)
             case let mark? where mark == "\\" || mark == "\"": key.append(UInt8(mark.value))
             case "x"?:
-                let digits: [Int] = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+                let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
                 guard digits.count == 2 else { return nil }
                 key.append(UInt8(16 * digits[0] + digits[1]))
                 rest = rest.dropFirst(2)

@@ -16,7 +16,7 @@ struct MergeRules {
 
     func validateRanges() throws(ClusterProblem) {
         guard history.hasMerges else { return }
-        let stretches: [ShardHistory.Stretch] = history.stretches
+        let stretches = history.stretches
         for shard in history.shards {
             // A shard's line must give the keys that it ends up with, or those that its merge moves.
             let own: [KeyRange] = stretches.filter { stretch in
@@ -24,7 +24,7 @@ struct MergeRules {
                 guard let next = stretch.holders.dropFirst(index + 1).first.flatMap({ history[$0] }) else { return true }
                 return next.id == shard.target && stretch.keys.lower.lexicographicallyPrecedes(history.firstKey(of: next))
             }.map(\.keys)
-            let isWhole: Bool = zip(own, own.dropFirst()).allSatisfy { $0.upper == $1.lower }
+            let isWhole = zip(own, own.dropFirst()).allSatisfy { $0.upper == $1.lower }
             guard !isWhole || own.first?.lower != shard.keys.lower || own.last?.upper != shard.keys.upper else { continue }
             throw ClusterProblem(
                 field: "shards.\(shard.name).keys",
@@ -34,7 +34,7 @@ struct MergeRules {
     }
 
     private func validate(_ shard: ShardDescription) throws(ClusterProblem) {
-        let field: String = "shards.\(shard.name)"
+        let field = "shards.\(shard.name)"
         if shard.isCalledOff, shard.source == nil {
             throw ClusterProblem(field: field + ".removed", text: "its keys would be lost: merge it first, with into:")
         }
@@ -54,7 +54,7 @@ struct MergeRules {
     /// Why nodes that run with this file can't switch to `next`. They may be several changes behind.
     func blocker(to next: MergeRules) -> String? {
         for shard in cluster.shards + cluster.removedShards {
-            let keeping: String = "keep its line as DECREE CONFIG shows it"
+            let keeping = "keep its line as DECREE CONFIG shows it"
             guard let line = next.lines[shard.id], line.source == shard.source else {
                 return "it forgets where the keys of \(shard.name) have been: \(keeping)"
             }

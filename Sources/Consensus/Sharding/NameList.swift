@@ -4,7 +4,7 @@ package enum NameList {
 
     /// `a`, `a and b`, `a, b and c`, or `a, b, c and 191 more`.
     package static func text(_ names: [String]) -> String {
-        let shown: [String] = names.count > shownMax ? names.prefix(shownMax - 1) + ["\(names.count - shownMax + 1) more"] : names
+        let shown = names.count > shownMax ? names.prefix(shownMax - 1) + ["\(names.count - shownMax + 1) more"] : names
         guard let last = shown.last, shown.count > 1 else { return shown.first ?? "" }
         return shown.dropLast().joined(separator: ", ") + " and " + last
     }

@@ -27,10 +27,10 @@ package struct ShardHistory: Hashable, Sendable {
 
     /// Sorts shards by range, but puts each merged shard before its target. Shards whose targets do not exist, or form a cycle, come last.
     static func ordered(_ all: [ShardDescription]) -> [ShardDescription] {
-        let ascending: [ShardDescription] = all.sorted { $0.keys.lower.lexicographicallyPrecedes($1.keys.lower) }
+        let ascending = all.sorted { $0.keys.lower.lexicographicallyPrecedes($1.keys.lower) }
         guard all.contains(where: { $0.target != nil }) else { return ascending }
-        var byTarget: [ShardID?: [ShardDescription]] = Dictionary(grouping: ascending, by: \.target)
-        var stack: [ShardDescription] = byTarget.removeValue(forKey: nil) ?? []
+        var byTarget = Dictionary(grouping: ascending, by: \.target)
+        var stack = byTarget.removeValue(forKey: nil) ?? []
         var reversed: [ShardDescription] = []
         while let last = stack.popLast() {
             reversed.append(last)
@@ -60,8 +60,8 @@ package struct ShardHistory: Hashable, Sendable {
 
     /// The keys that a shard has before any split or merge.
     package func firstRange(of shard: ShardDescription) -> KeyRange {
-        let uppers: [[UInt8]?] = family(of: shard).map(\.keys.upper)
-        let upper: [UInt8]? = uppers.contains(nil) ? nil : uppers.compactMap(\.self).max { $0.lexicographicallyPrecedes($1) }
+        let uppers = family(of: shard).map(\.keys.upper)
+        let upper = uppers.contains(nil) ? nil : uppers.compactMap(\.self).max { $0.lexicographicallyPrecedes($1) }
         return KeyRange(lower: firstKey(of: shard), upper: upper)
     }
 
@@ -72,7 +72,7 @@ package struct ShardHistory: Hashable, Sendable {
         shards.filter { $0.source == shard.id && !$0.isRemoved }.map { receiver in
             guard !hasMerges else { return receiver.with(keys: firstRange(of: receiver)) }
             // Keys after a gap may belong to another receiver.
-            let upper: [UInt8]? = family(of: receiver).reduce(receiver.keys.upper) { $1.keys.lower == $0 ? $1.keys.upper : $0 }
+            let upper = family(of: receiver).reduce(receiver.keys.upper) { $1.keys.lower == $0 ? $1.keys.upper : $0 }
             return receiver.with(keys: KeyRange(lower: receiver.keys.lower, upper: upper))
         }
     }
@@ -95,9 +95,9 @@ package struct ShardHistory: Hashable, Sendable {
 
     private func firstTexts(of roots: [ShardDescription]) -> [(name: String, text: String)] {
         roots.map { shard in
-            let keys: [KeyRange] = family(of: shard).map(\.keys)
+            let keys = family(of: shard).map(\.keys)
             guard keys.count > 1 || isTarget(shard) else { return (shard.name, shard.keys.text) }
-            let isWhole: Bool = hasMerges || zip(keys, keys.dropFirst()).allSatisfy { $0.upper == $1.lower }
+            let isWhole = hasMerges || zip(keys, keys.dropFirst()).allSatisfy { $0.upper == $1.lower }
             return (shard.name, isWhole ? firstRange(of: shard).text : keys.map(\.text).joined(separator: " "))
         }
     }
@@ -118,10 +118,10 @@ package struct ShardHistory: Hashable, Sendable {
                 Stretch(keys: $0.keys, holders: sequence(first: $0) { $0.source.flatMap { self[$0] } }.map(\.id).reversed())
             }
         }
-        let firstRanges: [KeyRange] = shards.map(firstRange)
-        let bySource: [ShardID?: [Int]] = Dictionary(grouping: shards.indices) { shards[$0].source }
+        let firstRanges = shards.map(firstRange)
+        let bySource = Dictionary(grouping: shards.indices) { shards[$0].source }
         let bounds = Set<[UInt8]>((firstRanges + shards.map(\.keys)).flatMap { [$0.lower, $0.upper].compactMap(\.self) })
-        let lowers: [[UInt8]] = bounds.sorted { $0.lexicographicallyPrecedes($1) }
+        let lowers = bounds.sorted { $0.lexicographicallyPrecedes($1) }
         return lowers.indices.compactMap { index in
             func receiver(from source: ShardID?) -> Int? { bySource[source]?.first { firstRanges[$0].contains(lowers[index]) } }
             guard let origin = receiver(from: nil) else { return nil }

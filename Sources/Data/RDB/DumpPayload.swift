@@ -30,9 +30,9 @@ package enum DumpPayload {
 
     /// Decodes a payload chunk by chunk. Returns false if there are bytes after the value, which Redis ignores.
     package static func read(_ bytes: Bytes, bytesMax: Int, _ take: (RDBChunk) throws -> Void) throws -> Bool {
-        var reader: RDBReader = try reader(of: bytes, bytesMax: bytesMax)
-        let number: UInt8 = try reader.byte()
-        let isOfValkey: Bool = bytes[bytes.count - footerByteCount] >= 80
+        var reader = try reader(of: bytes, bytesMax: bytesMax)
+        let number = try reader.byte()
+        let isOfValkey = bytes[bytes.count - footerByteCount] >= 80
         var foreign: String? = "Redis's type \(number)"
         if let type = RDBType(rawValue: number), isOfValkey || type != .valkeyHashWithTimes {
             foreign = try withoutActuallyEscaping(take) { try RDBValueReader(type: type, take: $0).read(from: &reader) }
@@ -43,7 +43,7 @@ package enum DumpPayload {
 
     /// Returns the library sources in a `FUNCTION DUMP` payload from Redis or Valkey. Throws `RequestError`.
     package static func librarySources(in bytes: Bytes, bytesMax: Int) throws -> [Bytes] {
-        var reader: RDBReader = try reader(of: bytes, bytesMax: bytesMax)
+        var reader = try reader(of: bytes, bytesMax: bytesMax)
         var sources: [Bytes] = []
         while !reader.isAtEnd {
             guard try reader.byte() == RDBOpcode.function.rawValue else { throw RequestError("ERR given type is not a function") }
@@ -53,7 +53,7 @@ package enum DumpPayload {
     }
 
     private static func reader(of bytes: Bytes, bytesMax: Int) throws -> RDBReader {
-        let stored: UInt64 = bytes.suffix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
+        let stored = bytes.suffix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
         // Redis writes 0 if checksums are switched off.
         guard bytes.count >= footerByteCount, stored == 0 || stored == RDBChecksum.of(bytes.dropLast(8)) else {
             throw RequestError("ERR DUMP payload version or checksum are wrong")

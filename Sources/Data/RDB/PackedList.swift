@@ -31,7 +31,7 @@ enum PackedList {
             default: throw badFormat
             }
             // Skip the entry's back length, used for reading backwards. Where two widths are possible, only the longer one begins with 0.
-            let isShort: Bool = try reader.byte() != 0
+            let isShort = try reader.byte() != 0
             _ = try reader.take(backwardLengthCount(byteCount, isShort: isShort) - 1)
         }
 
@@ -52,8 +52,8 @@ enum PackedList {
         var reader = RDBReader(bytes.dropFirst())
         var items: [Bytes] = []
         while case let first = try reader.byte(), first != 0xFF {
-            let count: Int64 = first < 0xFE ? Int64(first) : try reader.number(byteCount: 4)
-            let unusedCount: UInt8 = items.count.isMultiple(of: 2) ? 0 : try reader.byte()
+            let count = first < 0xFE ? Int64(first) : try reader.number(byteCount: 4)
+            let unusedCount = items.count.isMultiple(of: 2) ? 0 : try reader.byte()
             items.append(Bytes(try reader.take(count)))
             _ = try reader.take(unusedCount)
         }
@@ -122,7 +122,7 @@ struct ListpackWriter {
     }
 
     private mutating func add(_ entry: Bytes) {
-        let width: Int = PackedList.backwardLengthCount(entry.count, isShort: isShort)
+        let width = PackedList.backwardLengthCount(entry.count, isShort: isShort)
         if width != PackedList.backwardLengthCount(entry.count, isShort: !isShort) { hasDisputedLength = true }
         entries += entry
         // All but the first byte have the highest bit set.

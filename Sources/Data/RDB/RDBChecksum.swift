@@ -13,7 +13,7 @@ struct RDBChecksum {
     }
 
     mutating func add(_ bytes: ArraySlice<UInt8>) {
-        let table: [UInt64] = Self.table
+        let table = Self.table
         value = bytes.reduce(value) { table[Int(UInt8(truncatingIfNeeded: $0) ^ $1)] ^ $0 >> 8 }
     }
 }

@@ -59,7 +59,7 @@ package struct RDBFileReader {
     package init(_ source: any RDBSource) throws {
         self.source = source
         reader = RDBReader(source, textBytesMax: Self.textBytesMax)
-        let header: Bytes = source.byteCount < 9 ? [] : Bytes(try reader.take(9))
+        let header = source.byteCount < 9 ? [] : Bytes(try reader.take(9))
         isOfValkey = header.first == UInt8(ascii: "V")
         guard Self.isStart(header), let version = Int(String(decoding: header.dropFirst(isOfValkey ? 6 : 5), as: UTF8.self)) else {
             throw RDBFileProblem(text: "is no RDB file: it begins with neither REDIS nor VALKEY and a version")
@@ -75,8 +75,8 @@ package struct RDBFileReader {
     /// Passes the value's chunks to `take`. Returns nil, or the reason why Decree can't store the value; the chunks are then incomplete.
     package mutating func readValue(of key: Key, _ take: (RDBChunk) throws -> Void) throws -> String? {
         do {
-            let foreign: String? = try withoutActuallyEscaping(take) { try RDBValueReader(type: key.type, take: $0).read(from: &reader) }
-            let skipped: String? = reader.skippedByteCount.take().map { "a string of \($0) bytes" }
+            let foreign = try withoutActuallyEscaping(take) { try RDBValueReader(type: key.type, take: $0).read(from: &reader) }
+            let skipped = reader.skippedByteCount.take().map { "a string of \($0) bytes" }
             return foreign ?? skipped
         } catch { throw problem(error) }
     }
@@ -84,7 +84,7 @@ package struct RDBFileReader {
     /// Verifies the checksum after the last record, which rereads the whole file. `next` must have returned nil.
     package mutating func verifyChecksum() throws {
         guard version >= 5 else { return }
-        let end: Int = offset
+        let end = offset
         let stored: UInt64
         do { stored = try reader.bits() } catch { throw problem(error) }
         // Redis writes 0 if checksums are switched off.
@@ -99,7 +99,7 @@ package struct RDBFileReader {
     private mutating func nextItem() throws -> Item? {
         var expiresAt: Int64?
         while true {
-            let byte: UInt8 = try reader.byte()
+            let byte = try reader.byte()
             switch RDBOpcode(rawValue: byte) {
             case .end: return nil
             case .database: database = try reader.length()
@@ -116,14 +116,14 @@ package struct RDBFileReader {
             case .function: return .library(try reader.text())
             case .earlyFunction: throw RDBFileProblem(text: "has functions of a release candidate of Redis 7.0: delete them there")
             case .ofVendor:
-                let text: String = isOfValkey ? "was saved during a migration of slots: wait for its end" : "has a module's data about keys"
+                let text = isOfValkey ? "was saved during a migration of slots: wait for its end" : "has a module's data about keys"
                 throw RDBFileProblem(text: text + ", and save it again")
             case nil:
                 guard let type = RDBType(rawValue: byte), isOfValkey || type != .valkeyHashWithTimes else {
                     throw RDBFileProblem(
                         text: "has the unknown type \(byte) at byte \(offset - 1): it is damaged, or its version \(version) is too new")
                 }
-                let name: Bytes = try reader.text()
+                let name = try reader.text()
                 return .key(Key(database: database, name: name, expiresAt: expiresAt, type: type))
             }
         }

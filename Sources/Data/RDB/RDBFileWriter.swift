@@ -34,9 +34,9 @@ package struct RDBFileWriter {
 
     /// Starts a file for `DUMP` payloads. The file gets the RDB version of the server that produced `dump`.
     package init(forDumpsLike dump: Bytes) {
-        let version: UInt8 = dump.suffix(DumpPayload.footerByteCount).first ?? 0
+        let version = dump.suffix(DumpPayload.footerByteCount).first ?? 0
         let digits = String(10_000 + Int(max(version, 5)))
-        let header: String = version >= 80 ? "VALKEY\(digits.suffix(3))" : "REDIS\(digits.suffix(4))"
+        let header = version >= 80 ? "VALKEY\(digits.suffix(3))" : "REDIS\(digits.suffix(4))"
         dialect = .common
         writer.write(raw: Bytes(header.utf8))
     }
@@ -44,7 +44,7 @@ package struct RDBFileWriter {
     package var byteCount: Int { writer.bytes.count }
 
     package mutating func takeBytes() -> Bytes {
-        let bytes: Bytes = writer.takeBytes()
+        let bytes = writer.takeBytes()
         checksum.add(bytes[...])
         return bytes
     }
@@ -122,7 +122,7 @@ package struct RDBFileWriter {
     /// Ends the file, and returns the remaining bytes.
     package mutating func finish() -> Bytes {
         writer.write(RDBOpcode.end.rawValue)
-        let bytes: Bytes = takeBytes()
+        let bytes = takeBytes()
         writer.write(checksum.value)
         return bytes + writer.takeBytes()
     }

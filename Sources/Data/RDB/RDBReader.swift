@@ -46,10 +46,10 @@ struct RDBReader {
 
     /// Skips `skipped` bytes, and then buffers at least `count` bytes.
     private mutating func refill(_ count: UInt64, skipping skipped: UInt64 = 0) throws {
-        let left: UInt64 = source.map { UInt64($0.byteCount - offset) } ?? 0
+        let left = source.map { UInt64($0.byteCount - offset) } ?? 0
         hasRunOut = skipped > left || count > left - skipped
         guard let source, !hasRunOut else { throw badFormat }
-        let start: Int = offset + Int(skipped)
+        let start = offset + Int(skipped)
         rest = try source.bytes(at: start, count: min(max(Int(count), 256 << 10), source.byteCount - start))[...]
         end = start + rest.count
     }
@@ -100,7 +100,7 @@ struct RDBReader {
     }
 
     mutating func text() throws -> Bytes {
-        let text: Bytes = try uncountedText()
+        let text = try uncountedText()
         textByteCount += text.count
         return text
     }
@@ -163,7 +163,7 @@ struct RDBReader {
 
     /// Reads and decodes a packed string. Returns no items if the string was skipped.
     mutating func packed(_ decode: (Bytes) throws -> [Bytes]) throws -> [Bytes] {
-        let bytes: Bytes = try text()
+        let bytes = try text()
         return bytes.isEmpty && skippedByteCount != nil ? [] : try decode(bytes)
     }
 }

@@ -70,12 +70,12 @@ extension RDBWriter {
 
 extension RDBReader {
     mutating func stream(_ type: RDBType, _ take: (RDBChunk) throws -> Void) throws {
-        var count: Int = 0
+        var count = 0
         var firstID: StreamID?
         for _ in 0..<(try length()) {
             try require(length() == 16)
             let (first, pack): (StreamID, [Bytes]) = try (wholeID(), listpack())
-            let entries: [WholeStream.Entry] = pack.isEmpty && skippedByteCount != nil ? [] : try Self.entries(pack, from: first)
+            let entries = pack.isEmpty && skippedByteCount != nil ? [] : try Self.entries(pack, from: first)
             count += entries.count
             firstID = firstID ?? entries.first?.id
             if !entries.isEmpty { try take(.entries(entries)) }
@@ -167,9 +167,9 @@ extension RDBReader {
                 name: name, seenAt: seenAt, activeAt: activeAt == .max ? 0 : activeAt, pendingCount: UInt64(own.count), pending: own)
         }
         // Redis 8.8's `XNACK` leaves entries pending without a consumer. Assign them to an unnamed one, so that they can be claimed.
-        let released: [WholeStream.Delivery] = type == .streamWithReleasedEntries ? try deliveries(from: &pending) : []
+        let released = type == .streamWithReleasedEntries ? try deliveries(from: &pending) : []
         if !released.isEmpty {
-            let all: [WholeStream.Delivery] = released + consumers.filter(\.name.isEmpty).flatMap(\.pending)
+            let all = released + consumers.filter(\.name.isEmpty).flatMap(\.pending)
             consumers.removeAll(where: \.name.isEmpty)
             consumers.append(WholeStream.Consumer(name: [], seenAt: 0, activeAt: 0, pendingCount: UInt64(all.count), pending: all))
         }

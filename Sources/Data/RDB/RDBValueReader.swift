@@ -20,14 +20,14 @@ struct RDBValueReader {
             try gather(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Double(bitPattern: $0.bits()))) }
         case .oldSortedSet: try gather(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Self.scoreAsText(&$0))) }
         case .ziplistSortedSet, .packedSortedSet:
-            let items: [Bytes] = type == .packedSortedSet ? try reader.listpack() : try reader.ziplist()
+            let items = type == .packedSortedSet ? try reader.listpack() : try reader.ziplist()
             try take(.sortedSet(try Self.starts(in: items, every: 2).map { try Self.member(items[$0], Self.score(items[$0 + 1][...])) }))
         case .hash: try gather(&reader, RDBChunk.hash) { try $1.append(RDBValue.Field(name: $0.text(), value: $0.text())) }
         case .zipmapHash: try takePairs(try reader.packed(PackedList.zipmap))
         case .ziplistHash: try takePairs(try reader.ziplist())
         case .packedHash: try takePairs(try reader.listpack())
         case .hashWithTimes:
-            let firstExpiry: Int64 = try reader.number(byteCount: 8)
+            let firstExpiry = try reader.number(byteCount: 8)
             try gather(&reader, RDBChunk.hash) { try $1.append(Self.field(&$0, after: firstExpiry)) }
         case .valkeyHashWithTimes:
             try gather(&reader, RDBChunk.hash) {
@@ -35,7 +35,7 @@ struct RDBValueReader {
             }
         case .packedHashWithTimes:
             _ = try reader.take(8)
-            let items: [Bytes] = try reader.listpack()
+            let items = try reader.listpack()
             let fields: [RDBValue.Field] = try Self.starts(in: items, every: 3).map {
                 RDBValue.Field(name: items[$0], value: items[$0 + 1], expiresAt: Int64(String(decoding: items[$0 + 2], as: UTF8.self)) ?? 0)
             }
@@ -54,7 +54,7 @@ struct RDBValueReader {
         _ reader: inout RDBReader, _ chunk: ([Item]) -> RDBChunk, next: (inout RDBReader, inout [Item]) throws -> Void
     ) throws {
         var items: [Item] = []
-        var start: Int = reader.textByteCount
+        var start = reader.textByteCount
         for _ in 0..<(try reader.length()) {
             try next(&reader, &items)
             guard items.count >= RDBChunk.countMax || reader.textByteCount - start >= RDBChunk.bytesMax else { continue }
@@ -71,7 +71,7 @@ struct RDBValueReader {
 
     /// Form 1 holds a single element, and form 2 a listpack.
     private static func quicklistNode(_ reader: inout RDBReader) throws -> [Bytes] {
-        let form: UInt64 = try reader.length()
+        let form = try reader.length()
         try require(1...2 ~= form)
         return form == 1 ? [try reader.text()] : try reader.listpack()
     }
@@ -90,7 +90,7 @@ struct RDBValueReader {
     private static func score(_ text: ArraySlice<UInt8>) -> Double? { Double(String(decoding: text, as: UTF8.self)) }
 
     private static func scoreAsText(_ reader: inout RDBReader) throws -> Double? {
-        let byteCount: UInt8 = try reader.byte()
+        let byteCount = try reader.byte()
         return byteCount == 254 ? .infinity : byteCount == 255 ? -.infinity : score(try reader.take(byteCount))
     }
 
@@ -104,7 +104,7 @@ struct RDBValueReader {
 
     /// Skips an array: a count, an optional next insertion index, and the elements. Each has an index and a tag; tags 1 and 2 are numbers.
     private static func skipArray(_ reader: inout RDBReader) throws {
-        let count: UInt64 = try reader.length()
+        let count = try reader.length()
         if try reader.length() != 0 { _ = try reader.length() }
         for _ in 0..<count {
             _ = try reader.length()
@@ -117,7 +117,7 @@ extension RDBReader {
     /// Skips a module's value, and returns its type's name. The type's ID holds nine 6-bit characters, followed by a 10-bit version.
     mutating func skipModuleValue() throws -> String {
         let letters = Bytes("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)
-        let number: UInt64 = try length()
+        let number = try length()
         while true {
             switch try length() {
             case 0: return String(decoding: (0..<9).map { letters[Int(number >> (58 - 6 * $0) & 63)] }, as: UTF8.self)

@@ -60,7 +60,7 @@ struct RDBWriter {
 
     /// Writes a hash field. `firstExpiry` is nil for a format without expiry times.
     mutating func write(_ field: RDBValue.Field, after firstExpiry: Int64?) {
-        let time: Int64 = field.expiresAt ?? 0
+        let time = field.expiresAt ?? 0
         if let firstExpiry { write(length: time > 0 ? UInt64(clamping: time - firstExpiry) + 1 : 0) }
         write(text: field.name)
         write(text: field.value)

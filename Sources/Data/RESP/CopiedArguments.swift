@@ -13,7 +13,7 @@
     /// `lend` is called once for each index, in order. `byteCount` is the size of all arguments together.
     package init(count: Int, byteCount: Int, lend: (_ index: Int, _ copy: (UnsafeRawBufferPointer) -> Void) -> Void) {
         storage = withUnsafeTemporaryAllocation(byteCount: 4 * count + byteCount, alignment: 4) { target in
-            var end: Int = 4 * count
+            var end = 4 * count
             for index in 0..<count {
                 lend(index) { argument in
                     precondition(argument.count <= target.count - end, "the arguments have the announced size")

@@ -139,9 +139,9 @@ struct ArgumentSpan: Sendable {
     {
         let digits = position + 1
         // Nearly all numbers are short and positive, and are parsed in one pass.
-        var value: Int = 0
-        var end: Int = digits
-        let shortEnd: Int = min(bytes.count - 2, digits + 8)
+        var value = 0
+        var end = digits
+        let shortEnd = min(bytes.count - 2, digits + 8)
         while end < shortEnd, bytes[end] &- UInt8(ascii: "0") < 10, value > 0 || bytes[end] != UInt8(ascii: "0") {
             value = value &* 10 &+ Int(bytes[end] &- UInt8(ascii: "0"))
             end &+= 1

@@ -46,7 +46,7 @@ package struct StringList: RandomAccessCollection, Sendable {
             for string in strings { if let string { string.withUnsafeBytes { body($0) } } else { body(nil) } }
         case .packed(let bytes, let ends):
             bytes.withUnsafeBytes { bytes in
-                var start: Int = 0
+                var start = 0
                 for end in ends { body(UnsafeRawBufferPointer(rebasing: bytes[exchange(&start, with: end)..<end])) }
             }
         }
@@ -56,7 +56,7 @@ package struct StringList: RandomAccessCollection, Sendable {
     package var firstOfEachPair: StringList {
         guard case .packed = storage else { return StringList((0..<count / 2).map { self[2 * $0] }) }
         var firsts = Builder(expecting: count / 2)
-        var rest: Int = count / 2 * 2
+        var rest = count / 2 * 2
         forEachInPlace { string in
             if rest > 0, rest.isMultiple(of: 2), let string { firsts.append(copying: string) }
             rest -= 1

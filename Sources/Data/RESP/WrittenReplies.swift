@@ -2,12 +2,12 @@
 package enum WrittenReplies {
     /// Returns an array's encoded items, or nil unless the bytes are one complete array.
     package static func items(of bytes: [UInt8]) -> [[UInt8]]? {
-        var rest: ArraySlice<UInt8> = bytes[...]
+        var rest = bytes[...]
         guard let (type, count) = takeLine(&rest), type == "*", count >= 0 else { return nil }
         var items: [[UInt8]] = []
         for _ in 0..<count {
-            let start: Int = rest.startIndex
-            var missing: Int = 1
+            let start = rest.startIndex
+            var missing = 1
             while missing > 0 {
                 guard let (type, count) = takeLine(&rest), count <= rest.count else { return nil }
                 missing -= 1

@@ -33,7 +33,7 @@ package struct Collection: Hashable, Sendable {
 
     /// A copy with `order` folded into `hash`. It identifies the collection equally well, but is short, and every release can read it.
     package var summary: Collection {
-        var summary: Collection = self
+        var summary = self
         if let order = summary.order.take() { summary.hash &+= Checksum.of(order) }
         return summary
     }
@@ -113,7 +113,7 @@ extension [UInt8] {
     /// Formats the numbers. This runs for every write to a collection, so the text is built backwards on the stack, and allocated once.
     @inline(__always) init(numberCount: Int, quoting quoted: Bytes?, followedBy last: UInt8?, _ number: (Int) -> UInt64) {
         self = withUnsafeTemporaryAllocation(byteCount: 21 * numberCount + (quoted?.count ?? 0) + 4, alignment: 1) { text in
-            var start: Int = text.count
+            var start = text.count
             func prepend(_ byte: UInt8) {
                 start -= 1
                 text[start] = byte
@@ -128,7 +128,7 @@ extension [UInt8] {
                 prepend(UInt8(ascii: " "))
             }
             for index in (0..<numberCount).reversed() {
-                var rest: UInt64 = number(index)
+                var rest = number(index)
                 while rest >= 100_000_000 {
                     start -= 8
                     text.storeBytes(of: EightDigits.text(of: rest % 100_000_000).littleEndian, toByteOffset: start, as: UInt64.self)
@@ -147,7 +147,7 @@ extension [UInt8] {
     /// Passes each number to `body`. Returns the offset of the first byte that is neither a digit nor a space, or else `count`.
     @inline(__always) fileprivate func forEachNumber(_ body: (UInt64) -> Void) -> Int {
         var number: UInt64 = 0
-        var offset: Int = 0
+        var offset = 0
         while offset < count {
             while let part = withUnsafeBytes({ EightDigits.number(in: $0, at: offset) }) {
                 number = number &* 100_000_000 &+ part

@@ -18,7 +18,7 @@ final class ElementGaps {
 
     /// The part of `range` that can hold elements.
     func narrowed(_ range: ElementRange, of collection: UInt64) -> ElementRange {
-        var range: ElementRange = range
+        var range = range
         for gap in gaps[collection] ?? [] {
             if !range.lower.precedes(gap.lower), range.lower.precedes(gap.upper) { range.lower = gap.upper }
             if gap.lower.precedes(range.upper), !gap.upper.precedes(range.upper) { range.upper = gap.lower }

@@ -16,7 +16,7 @@ package struct PagedString: Sendable {
             bytes.grow(to: count)
             bytes.removeLast(bytes.count - count)
             for (index, offset) in offsets.enumerated() {
-                let block: ArraySlice<UInt8> = blocks[(index * PagedString.blockBytes)...].prefix(PagedString.blockBytes)
+                let block = blocks[(index * PagedString.blockBytes)...].prefix(PagedString.blockBytes)
                 bytes.replaceSubrange(offset..<offset + block.count, with: block)
             }
         }
@@ -47,7 +47,7 @@ package struct PagedString: Sendable {
 
     /// The page that holds this position, and where the page starts.
     func page(at offset: Int) -> (start: Int, bytes: Bytes) {
-        let number: Int = offset / Self.pageBytes
+        let number = offset / Self.pageBytes
         return (number * Self.pageBytes, groups[number / Self.groupPages][number % Self.groupPages])
     }
 
@@ -60,10 +60,10 @@ package struct PagedString: Sendable {
 
     /// Overwrites or appends. Requires that `offset` is at most `count`.
     mutating func write(_ bytes: Bytes, at offset: Int) {
-        var rest: ArraySlice<UInt8> = bytes[...]
+        var rest = bytes[...]
         while !rest.isEmpty {
-            let position: Int = offset + rest.startIndex
-            let part: ArraySlice<UInt8> = rest.prefix(Self.pageBytes - position % Self.pageBytes)
+            let position = offset + rest.startIndex
+            let part = rest.prefix(Self.pageBytes - position % Self.pageBytes)
             write(part, inPage: position / Self.pageBytes, at: position % Self.pageBytes)
             rest = rest.dropFirst(part.count)
         }
@@ -74,10 +74,10 @@ package struct PagedString: Sendable {
     package func undo(from later: PagedString) -> Undo {
         var undo = Undo(count: count)
         for (group, pages) in groups.enumerated() {
-            let laterPages: [Bytes] = group < later.groups.count ? later.groups[group] : []
+            let laterPages = group < later.groups.count ? later.groups[group] : []
             guard !pages.sharesStorage(with: laterPages) else { continue }
             for index in pages.indices where index >= laterPages.count || !pages[index].sharesStorage(with: laterPages[index]) {
-                let offset: Int = (group * Self.groupPages + index) * Self.pageBytes
+                let offset = (group * Self.groupPages + index) * Self.pageBytes
                 Self.addBlocks(of: pages[index], at: offset, unlike: index < laterPages.count ? laterPages[index] : [], to: &undo)
             }
         }
@@ -88,10 +88,10 @@ package struct PagedString: Sendable {
         let (group, index): (Int, Int) = number.quotientAndRemainder(dividingBy: Self.groupPages)
         if group == groups.count { groups.append([]) }
         if index == groups[group].count { groups[group].append([]) }
-        var page: Bytes = exchange(&groups[group][index], with: [])
-        let end: Int = start + part.count
-        let first: Int = start / Self.blockBytes * Self.blockBytes
-        let blocks: Range<Int> = first..<(end + Self.blockBytes - 1) / Self.blockBytes * Self.blockBytes
+        var page = exchange(&groups[group][index], with: [])
+        let end = start + part.count
+        let first = start / Self.blockBytes * Self.blockBytes
+        let blocks = first..<(end + Self.blockBytes - 1) / Self.blockBytes * Self.blockBytes
         digest &-= Self.digest(of: page[blocks.clamped(to: page.indices)], at: number * Self.pageBytes + first)
         // Left to grow by itself, the array could allocate twice the page size.
         page.reserveCapacity(Self.pageBytes)

@@ -126,7 +126,7 @@ extension Rows {
 
     /// Writes an element, or removes it if `value` is nil, and updates the collection's hash. The caller must write the collection's row.
     package mutating func change(_ subkey: Bytes, to value: Bytes?, in collection: inout Collection) throws {
-        let old: Bytes? = try element(at: subkey, of: collection.id)
+        let old = try element(at: subkey, of: collection.id)
         collection.hash &-= old.map { Element.checksum(subkey, $0) } ?? 0
         if let value {
             collection.hash &+= Element.checksum(subkey, value)
@@ -137,7 +137,7 @@ extension Rows {
     }
 
     mutating func removeEach(in database: Database, usesIndex: Bool) throws {
-        let indexed: Database? = usesIndex ? database : nil
+        let indexed = usesIndex ? database : nil
         var page = try keys(after: 0, limit: scanCountMax, onlyIn: indexed)
         while let last = page.last {
             for row in page where Database(of: row.key) == database { _ = try remove(row.key) }
@@ -162,7 +162,7 @@ extension ReadableRows {
     /// Like `keys(in:after:limit:)`, but without an index.
     package func searchAllRows(for database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
         var found: [(id: UInt64, key: Key)] = []
-        var position: UInt64 = id
+        var position = id
         while found.count < limit, case let page = try keys(after: position, limit: scanCountMax), let last = page.last {
             found += page.filter { Database(of: $0.key) == database }.prefix(limit - found.count)
             position = last.id
@@ -195,7 +195,7 @@ extension ReadableRows {
     }
 
     package func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {
-        let state: KeyState? = try state(of: key)
+        let state = try state(of: key)
         return try content(of: key, state, reading: byteCount).map { FoundRow(content: $0, expiresAt: state?.expiresAt) }
     }
 

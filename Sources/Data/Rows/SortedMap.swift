@@ -46,7 +46,7 @@ package struct SortedMap: Sendable {
 
         /// Removes and returns the entries from `offset` on.
         mutating func removeRest(from offset: Int) -> Block {
-            let restStarts: [UInt64] = Array(starts[offset...])
+            let restStarts = Array(starts[offset...])
             starts.removeLast(restStarts.count)
             // Move the entries. Copying would retain each key and value, and few of those are in the CPU cache.
             var rest: [Entry] = []
@@ -78,7 +78,7 @@ package struct SortedMap: Sendable {
     /// Returns the entry at `position` if it has this key. Comparing `leadingNumber` first usually avoids loading another key's bytes.
     private func entry(of key: [UInt8], at position: Position) -> Entry? {
         guard position.block < blocks.count, start(at: position) == key.leadingNumber else { return nil }
-        let entry: Entry = blocks[position.block].entries[position.offset]
+        let entry = blocks[position.block].entries[position.offset]
         return entry.key.isSame(as: key) ? entry : nil
     }
 

@@ -50,7 +50,7 @@ package struct StagedRows: Rows {
 
     package func string(of key: Key, reading byteCount: Int) throws -> StringValue? {
         if let index = changes.index(of: key) { return try stagedString(at: index) }
-        let value: StringValue? = isCleared ? nil : try base.string(of: key, reading: byteCount)
+        let value = isCleared ? nil : try base.string(of: key, reading: byteCount)
         if let limit { try limit.spend(Work.lookUp + Work.ofBytes(min(value?.count ?? 0, limit.countsWholeStrings ? .max : byteCount))) }
         return value
     }
@@ -82,7 +82,7 @@ package struct StagedRows: Rows {
     package mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws {
         if let limit {
             // A string's growth counts as work too: setting one bit may add megabytes.
-            let keptBytes: Int = try limit.countsWholeStrings || state(of: key)?.kind != nil ? 0 : length(of: key) ?? 0
+            let keptBytes = try limit.countsWholeStrings || state(of: key)?.kind != nil ? 0 : length(of: key) ?? 0
             try limit.spend(Work.write + Work.ofBytes(max(value.count - keptBytes, 0)))
             if limit.countsKeptBytes, !isChanged(key) { try limit.spend(Work.ofKeptBytes(keptBytes)) }
         }
@@ -148,7 +148,7 @@ package struct StagedRows: Rows {
     }
 
     package func keys(withPrefix prefix: Bytes, limit: Int) throws -> [Key]? {
-        let found: [Key]? = isCleared ? [] : try base.keys(withPrefix: prefix, limit: limit)
+        let found = isCleared ? [] : try base.keys(withPrefix: prefix, limit: limit)
         try self.limit?.spend(found?.count ?? limit)
         return found
     }
@@ -188,7 +188,7 @@ extension StagedRows {
     }
 
     package func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        let rest: ElementRange = gaps?.narrowed(range, of: collection) ?? range
+        let rest = gaps?.narrowed(range, of: collection) ?? range
         let found = try LayeredElements(changes.elements[collection].map { [$0] } ?? []).elements(in: rest, limit: limit) { range, limit in
             collection >= StagedChanges.firstMade ? [] : try base.elements(in: range, of: collection, limit: limit)
         }

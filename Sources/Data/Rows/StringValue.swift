@@ -48,7 +48,7 @@ package enum StringValue: Sendable {
         var result: Bytes = []
         result.reserveCapacity(range.count)
         while result.count < range.count {
-            let offset: Int = range.lowerBound + result.count
+            let offset = range.lowerBound + result.count
             let (start, bytes): (Int, Bytes) = chunk(at: offset)
             result += bytes[offset - start..<min(range.upperBound - start, bytes.count)]
         }

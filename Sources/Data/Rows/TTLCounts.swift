@@ -17,7 +17,7 @@ package struct RowTTL: Hashable, Sendable {
     }
 
     private init(_ expiresAt: UInt64, hash: Collection?) {
-        let ownTime: UInt64? = hash.flatMap { $0.details.count == 2 ? $0.details[1] : nil }
+        let ownTime = hash.flatMap { $0.details.count == 2 ? $0.details[1] : nil }
         hasExpiringFields = ownTime != nil
         keyExpiresAt = ownTime == 0 ? nil : ownTime ?? expiresAt
     }
@@ -54,7 +54,7 @@ package struct TTLCounts: Hashable, Sendable {
     package mutating func replace(_ old: RowTTL?, with new: RowTTL?, of key: Key) {
         guard old != new else { return }
         let index = Int(Database(of: key).number)
-        var entry: Entry = entries[index]
+        var entry = entries[index]
         entry.keyCount &+= (new?.keyExpiresAt == nil ? 0 : 1)
         entry.keyCount &-= (old?.keyExpiresAt == nil ? 0 : 1)
         entry.timeSum &+= Int128(new?.keyExpiresAt ?? 0)
@@ -74,7 +74,7 @@ extension TTLCounts: CustomStringConvertible {
     /// Nil if the text is not of this form.
     package init?(_ text: String) {
         for part in text.split(separator: " ") {
-            let numbers: [Substring] = part.split(separator: ":")
+            let numbers = part.split(separator: ":")
             guard numbers.count == 4, let index = Int(numbers[0]), entries.indices.contains(index), let keyCount = Int64(numbers[1]),
                 let timeSum = Int128(numbers[2]), let hashCount = Int64(numbers[3])
             else { return nil }

@@ -28,7 +28,7 @@ struct CrossShardRun {
         } catch is AnswerTooLarge {
             return CrossShardResult(outcome: .failed(.answersTooLarge), writes: [])
         }
-        let outcome: Outcome = command.outcome(ofParts: answers.outcomes)
+        let outcome = command.outcome(ofParts: answers.outcomes)
         return try pops(of: whole, answers.outcomes, outcome)
             ?? CrossShardResult(outcome: outcome, writes: rows.effects(of: writes, over: found))
     }
@@ -69,12 +69,12 @@ extension StagedRows {
     func effects(of writes: [any WriteOperation], over found: FoundRows) throws -> [AnyWrite] {
         var lastWrites: [Key: any WriteOperation] = [:]
         for write in writes { for use in write.keyUses where use.access.contains(.write) { lastWrites[use.key] = write } }
-        var effects: [AnyWrite] = writes.filter(\.isFlush).map(\.erased)
+        var effects = writes.filter(\.isFlush).map(\.erased)
         let flushed = Set<Database?>(writes.compactMap { $0 as? Flush }.map(\.database))
         for (key, row) in changedRows {
-            let events: [KeyEvent] = lastWrites[key]?.events(of: key, isRemoved: row == nil, at: time) ?? []
-            let isFlushed: Bool = flushed.contains(nil) || flushed.contains(Database(of: key))
-            let formerID: UInt64? = try !isFlushed && found.state(of: key)?.kind != nil ? found.collection(of: key)?.id : nil
+            let events = lastWrites[key]?.events(of: key, isRemoved: row == nil, at: time) ?? []
+            let isFlushed = flushed.contains(nil) || flushed.contains(Database(of: key))
+            let formerID = try !isFlushed && found.state(of: key)?.kind != nil ? found.collection(of: key)?.id : nil
             effects += try PutRow.all(for: key, in: self, formerID: formerID, events: events).map(\.erased)
         }
         return effects

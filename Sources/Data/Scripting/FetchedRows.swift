@@ -28,9 +28,9 @@ final class FetchedRows {
 
     /// Fetches the keys that are not known yet, in one round trip.
     func fetch(_ keys: [Key]) throws {
-        let missing: [Key] = keys.filter { known[$0] == nil }
+        let missing = keys.filter { known[$0] == nil }
         guard !missing.isEmpty else { return }
-        let found: [FetchedRow] = try wait { [rows] in rows.value.fetchRows(missing, completion: $0) }
+        let found = try wait { [rows] in rows.value.fetchRows(missing, completion: $0) }
         for (key, row) in zip(missing, found) {
             known[key] = row
             hasGuessed = hasGuessed || row.isDryRunPlaceholder
@@ -41,7 +41,7 @@ final class FetchedRows {
     /// Fetches the command's keys in one batch, and returns the time at its first key's shard. The shards' clocks may differ, and a TTL
     /// must run by the clock of its key's shard.
     func time(for command: Command) throws -> UInt64? {
-        let keys: [Key] = command.usedKeys
+        let keys = command.usedKeys
         try fetch(keys)
         return keys.first.flatMap { known[$0]?.expiryClockMilliseconds }
     }
@@ -55,14 +55,14 @@ final class FetchedRows {
             guard let found = [Element](try answer(.elements(of: collection, range, limit: limit))) else { throw RowsUnavailable() }
             return found
         }
-        let found: [Element] = all.filter { !$0.subkey.precedes(range.lower) && $0.subkey.precedes(range.upper) }
+        let found = all.filter { !$0.subkey.precedes(range.lower) && $0.subkey.precedes(range.upper) }
         return Array((range.isReversed ? found.reversed() : found).prefix(max(limit, 0)))
     }
 
     func answer(_ query: Query) throws -> Outcome { try wait { [rows] in rows.value.answer(query, completion: $0) } }
 
     private func wait<Value: Sendable>(_ ask: @escaping @Sendable (@escaping (Value?) -> Void) -> Void) throws -> Value {
-        let askedAt: NIODeadline = thread.now
+        let askedAt = thread.now
         defer { waitedTime += thread.now - askedAt }
         guard let value: Value = thread.wait(on: rows.eventLoop, ask) else { throw RowsUnavailable() }
         return value

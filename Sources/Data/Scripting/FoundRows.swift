@@ -47,10 +47,10 @@ final class FoundRows: ReadableRows {
         defer { missed = nil }
         for _ in 0..<2 {
             missed = []
-            var copy: StagedRows = staged
+            var copy = staged
             if let write = command.write { _ = try interpreter.perform(write, slot: 0, on: &copy) }
             if case .query(let query) = command { _ = try interpreter.answer(query, from: copy, at: copy.time) }
-            let keys: [Key] = missed ?? []
+            let keys = missed ?? []
             for start in stride(from: 0, to: keys.count, by: Self.keysPerBatch) {
                 try find(Array(keys[start...].prefix(Self.keysPerBatch)))
             }

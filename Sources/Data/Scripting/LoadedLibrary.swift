@@ -49,7 +49,7 @@ package enum LoadedLibrary: Sendable {
         for word in words.dropFirst() {
             guard word.lowercased().hasPrefix("name=") else { throw RequestError("ERR Invalid metadata value given: \(word)") }
             guard name == nil else { throw RequestError("ERR Invalid metadata value, name argument was given multiple times") }
-            let given: Substring = word.dropFirst(5)
+            let given = word.dropFirst(5)
             let isQuoted: Bool = given.count >= 2 && given.first == given.last && (given.first == "\"" || given.first == "'")
             name = isQuoted ? given.dropFirst().dropLast() : given
         }

@@ -94,10 +94,10 @@ final class ProcedureRun {
             }
         } catch { return nil }
         let version = ProtocolVersion(rawValue: Int64(procedure.replyVersion)) ?? .resp2
-        var reply: Bytes = procedure.isTransaction ? Bytes("*\(procedure.requests.count)\r\n".utf8) : []
+        var reply = procedure.isTransaction ? Bytes("*\(procedure.requests.count)\r\n".utf8) : []
         database = procedure.database
         for (index, request) in procedure.requests.enumerated() {
-            let own: Bytes = request.with { carryOut($0, version: version) }.bytes(as: version)
+            let own = request.with { carryOut($0, version: version) }.bytes(as: version)
             if reply.isEmpty { reply = own } else { reply += own }
             if procedure.isTransaction, procedure.notes.contains(.run) {
                 answer.origins += repeatElement(index, count: answer.publications.count - answer.origins.count)
@@ -109,7 +109,7 @@ final class ProcedureRun {
             try? checkMemory(reply.count)
             if let stopReason { return stopped(because: stopReason) }
         }
-        let elapsed: TimeAmount = engine.thread.now - startedAt
+        let elapsed = engine.thread.now - startedAt
         if writes.isEmpty {
             source.budgeted?.chargeLuaStepsWithoutFailing(stepsDue(0, after: elapsed))
         } else {
@@ -121,7 +121,7 @@ final class ProcedureRun {
     }
 
     private func result(answering reply: Bytes) -> ProcedureResult {
-        let isBudgeted: Bool = source.budgeted != nil
+        let isBudgeted = source.budgeted != nil
         answer.reads = procedure.tracker.map { ProcedureReply.Reads(tracker: $0, keys: readKeys.sorted { $0.precedes($1) }) }
         answer.couldBeRead = isBudgeted && writes.isEmpty && procedure.notes.contains(.run)
         answer.reply = reply
@@ -150,16 +150,16 @@ final class ProcedureRun {
 
     /// Charges steps to the budget. Returns false if the rows refuse further work.
     private func charge(_ steps: Int, after elapsed: TimeAmount) -> Bool {
-        let due: Int = stepsDue(steps, after: elapsed)
+        let due = stepsDue(steps, after: elapsed)
         chargedSteps += due
         do { try source.budgeted?.chargeLuaSteps(due) } catch { isUnavailable = true }
         return !isUnavailable
     }
 
     private func stepsDue(_ steps: Int, after elapsed: TimeAmount) -> Int {
-        let bounds: ClosedRange<Int64> = Self.nanosecondsOfStep
+        let bounds = Self.nanosecondsOfStep
         guard elapsed.nanoseconds / bounds.lowerBound > chargedSteps + steps else { return steps }
-        let stepTime: Int64 = min(max(engine.thread.clockReadTime.nanoseconds, bounds.lowerBound), bounds.upperBound)
+        let stepTime = min(max(engine.thread.clockReadTime.nanoseconds, bounds.lowerBound), bounds.upperBound)
         return max(steps, Int(elapsed.nanoseconds / stepTime) - chargedSteps)
     }
 
@@ -182,7 +182,7 @@ final class ProcedureRun {
             }
             if case .select? = role { return try perform(role, arguments, version) }
             // A script's `SELECT` lasts only until that script ends.
-            let selected: Database = database
+            let selected = database
             defer { database = selected }
             return try perform(role, arguments, version)
         } catch {
@@ -247,7 +247,7 @@ final class ProcedureRun {
         guard keys == nil || write.code.level <= source.featureLevel else {
             throw refusal(below: FeatureLevel(rawValue: write.code.level))
         }
-        let byteCount: Int = command.byteCount
+        let byteCount = command.byteCount
         try checkMemory(effectByteCount + byteCount)
         var staged = write
         if write.isFlush, let database = (write.operation as? Flush)?.database {
@@ -257,7 +257,7 @@ final class ProcedureRun {
             staged = Flush(database: nil).erased
         }
         // A cross-shard run logs rows instead of commands, and each shard keeps what its feature level allows.
-        let rules: EntryRules = keys == nil ? .newest : EntryRules(level: source.featureLevel)
+        let rules = keys == nil ? .newest : EntryRules(level: source.featureLevel)
         let outcome = try reading { try engine.interpreter.perform(staged, slot: 0, on: &rows, rules: rules, budget: budget) }
         if write.isFlush {
             deletesAll = true
@@ -303,7 +303,7 @@ final class ProcedureRun {
         }
         let before: (count: Int, byteCount: Int) = (writes.count, effectByteCount)
         for effect in effects { if case .failed(let failure) = try outcome(of: effect.erased) { return .failed(failure) } }
-        let byteCount: Int = before.byteCount + Command.mutation(.write(write.erased)).byteCount
+        let byteCount = before.byteCount + Command.mutation(.write(write.erased)).byteCount
         if write.mayReplaceEffects, write.code.level <= source.featureLevel, byteCount < effectByteCount {
             writes.replaceSubrange(before.count..., with: [.mutation(.write(write.erased))])
             effectByteCount = byteCount
@@ -335,7 +335,7 @@ final class ProcedureRun {
         }
         func isHere(_ key: [UInt8]) -> Bool { keys.contains { $0.contains(key) } }
         if case .one(let key) = command.keys, isHere(key) { return }
-        let named: [Key] = command.keys.all + command.patternKeys(among: keys.compactMap(\.upper))
+        let named = command.keys.all + command.patternKeys(among: keys.compactMap(\.upper))
         guard named.isEmpty ? engine.shardCount.load(ordering: .relaxed) == 1 : named.allSatisfy(isHere) else {
             needsOtherShard = source.featureLevel >= FeatureLevel.v3.rawValue
             let which = named.first { !isHere($0) }.map { KeyText.quoted(Database.name(of: $0)) } ?? "a command for all keys"
@@ -363,7 +363,7 @@ final class ProcedureRun {
         var sizes: [Database: Int64] = [:]
         for (number, size) in stored.enumerated() {
             guard let database = Database(Int64(number)) else { break }
-            let before: Int64 = emptied[database].map { -$0 } ?? (rows.isCleared ? 0 : size ?? 0)
+            let before = emptied[database].map { -$0 } ?? (rows.isCleared ? 0 : size ?? 0)
             sizes[database] = max(0, before + rows.added(to: database))
         }
         return sizes
@@ -371,7 +371,7 @@ final class ProcedureRun {
 
     private func page(of listed: ListedKeys, after cursor: UInt64, count: Int) throws(RequestError) -> (next: UInt64, keys: [[UInt8]]) {
         let scan = Query.scan(after: cursor, count: count, pattern: listed.pattern, kind: listed.kind, in: listed.database)
-        let isEmptied: Bool = rows.isCleared || emptied[listed.database] != nil
+        let isEmptied = rows.isCleared || emptied[listed.database] != nil
         guard case .page(let next, let stored) = isEmptied ? .page(next: 0, keys: []) : try answerOfAll(scan) else {
             throw .notAllowed
         }
@@ -382,7 +382,7 @@ final class ProcedureRun {
     private func allKeys(_ pattern: [UInt8]?, in database: Database, enough: Int = .max) throws(RequestError) -> [[UInt8]] {
         var keys: [[UInt8]] = []
         var next: UInt64 = 0
-        let count: Int = KeysWithPrefix.pageCount(forPattern: pattern)
+        let count = KeysWithPrefix.pageCount(forPattern: pattern)
         repeat {
             let page = try page(of: ListedKeys(pattern: pattern, kind: nil, database: database), after: next, count: count)
             keys += page.keys
@@ -433,7 +433,7 @@ final class ProcedureRun {
                 throw RequestError("ERR Can not execute a script with write flag using *_ro command.")
             }
             isReadOnly = function.isReadOnly
-            let hash: Bytes = engine.hash(ofLibrary: library.source)
+            let hash = engine.hash(ofLibrary: library.source)
             return reply(machine.run(function: call, of: Script(library.source).body, hash: hash, version: version, for: self))
         }
         throw RequestError("ERR Function not found")
@@ -448,7 +448,7 @@ final class ProcedureRun {
 extension ProcedureRun: ScriptCaller {
     func shouldStop(after steps: Int) -> Bool {
         // Time spent waiting for other nodes does not count as running time.
-        let elapsed: TimeAmount = engine.thread.now - startedAt - (keys == nil ? source.fetched?.waitedTime ?? .zero : .zero)
+        let elapsed = engine.thread.now - startedAt - (keys == nil ? source.fetched?.waitedTime ?? .zero : .zero)
         if keys == nil, source.hasGuessed {
             guessesSince = guessesSince ?? elapsed
             if elapsed - (guessesSince ?? elapsed) > Self.dryRunTimeMax { isUnavailable = true }
@@ -463,9 +463,9 @@ extension ProcedureRun: ScriptCaller {
     }
 
     private func checkTimeLimit(after elapsed: TimeSpan) {
-        let limit: TimeSpan = source.view?.timeLimit.current ?? engine.timeMax
+        let limit = source.view?.timeLimit.current ?? engine.timeMax
         guard elapsed > limit else { return }
-        let growth: TimeSpan = limit - engine.timeMax
+        let growth = limit - engine.timeMax
         let more = growth < .milliseconds(1) ? "" : ", and \(Int(growth.milliseconds)) ms more for its data"
         stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, its limit by request-timeout\(more)"
     }

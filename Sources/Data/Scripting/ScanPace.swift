@@ -15,7 +15,7 @@ struct ScanPace {
     /// Returns how many rows to examine for the next page.
     mutating func count(at next: UInt64, asked: Int) -> Int {
         pageCount = next != 0 && next == cursor ? pageCount + 1 : 0
-        let countMax: Int = lastMatchCount < asked ? Self.sparseCountMax : Self.denseCountMax
+        let countMax = lastMatchCount < asked ? Self.sparseCountMax : Self.denseCountMax
         lastCount = pageCount < Self.freePageCount ? asked : max(asked, 2 * min(lastCount, countMax / 2))
         return lastCount
     }

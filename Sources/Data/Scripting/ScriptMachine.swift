@@ -129,7 +129,7 @@ final class ScriptMachine {
 
     private func call(_ arguments: UnsafePointer<ScriptBytes>?, _ count: Int, _ version: Int32) -> ScriptBytes {
         let version: ProtocolVersion = version == 3 ? .resp3 : .resp2
-        let reply: Reply = Arguments.lend(arguments, count) { caller?.call($0, version: version) ?? .null }
+        let reply = Arguments.lend(arguments, count) { caller?.call($0, version: version) ?? .null }
         callReply.clear()
         callReply.write(reply, as: version)
         // The buffer's memory stays where it is until the next call.

@@ -34,7 +34,7 @@ final class DispatchScriptThread: ScriptThread {
 
     /// The smaller of two measurements, since the thread may be preempted during one.
     var clockReadTime: TimeAmount {
-        let times: (NIODeadline, NIODeadline, NIODeadline) = (now, now, now)
+        let times = (now, now, now)
         return min(times.1 - times.0, times.2 - times.1)
     }
 

@@ -34,7 +34,7 @@ package enum ClockReset {
     /// Returns how far the command sets the time back, or nil if it is not a clock reset.
     static func milliseconds(of command: SessionCommand, after offset: ClockOffset) -> UInt64? {
         guard case .resetClock(let wallTime) = command.mutation else { return nil }
-        let lead: UInt64 = max(offset.shardTime(of: command.time), wallTime) - wallTime
+        let lead = max(offset.shardTime(of: command.time), wallTime) - wallTime
         return lead < millisecondsMin ? 0 : lead
     }
 }

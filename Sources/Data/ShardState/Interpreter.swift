@@ -98,7 +98,7 @@ package struct Interpreter: Hashable, Sendable {
 
     /// Runs one step of a write. Returns the outcome, or nil if more steps are needed.
     func proceed(_ write: AnyWrite, _ progress: inout WriteProgress, slot: UInt64, on rows: inout some Rows) throws -> Outcome? {
-        let isStaged: Bool = write.mayAnswerManyElements
+        let isStaged = write.mayAnswerManyElements
         let context = context(slot: slot, now: rows.time, budget: isStaged ? AnswerBudget(byteCount: answerBytesMax) : .unlimited)
         do {
             guard isStaged else { return try write.proceed(&progress, on: &rows, in: context) }
@@ -252,10 +252,10 @@ package struct Interpreter: Hashable, Sendable {
             try part.preconditions.map({ try holds($0, part.expected, in: rows) }) ?? true
         else { return .conflict }
         if part.reply != nil { return .prepared(slot: slot, outcomes: []) }
-        var copy: Interpreter = self
+        var copy = self
         copy.followRules(of: command)
         // A part with short answers can't fail, so its commit may run in steps and deliver the results.
-        let isShort: Bool = Self.hasShortAnswers(part, within: copy.answerBytesMax)
+        let isShort = Self.hasShortAnswers(part, within: copy.answerBytesMax)
         do {
             let (outcome, _) = try copy.stage(
                 part, slot: slot, over: rows,
@@ -300,7 +300,7 @@ package struct Interpreter: Hashable, Sendable {
     ) {
         var staged = StagedRows(over: rows, at: transaction.preconditions?.time, limit: limit)
         // A script has its reply already, so its commands must do what they did when it ran.
-        let isAnswered: Bool = transaction.reply == nil
+        let isAnswered = transaction.reply == nil
         var answers = TransactionAnswers(bytesMax: isAnswered ? min(Outcome.transactionBytesMax, answerBytesMax) : .max, rules: rules)
         do {
             for command in transaction.commands {

@@ -29,9 +29,9 @@ package struct KeyCounts: Hashable, Sendable {
 
     /// Counts the keys that the shard serves. It has more rows than that while keys move, so each count is capped at the number of keys.
     init(of keyspace: Keyspace<some ReadableRows>, at time: UInt64) throws {
-        let counts: TTLCounts = keyspace.rows.ttlCounts
+        let counts = keyspace.rows.ttlCounts
         entries = try (0..<Int64(Database.count)).compactMap { Database($0) }.map { database in
-            let size: Int64 = try keyspace.size(of: database)
+            let size = try keyspace.size(of: database)
             func count(_ column: KeyTransfer.Copy.Column) throws -> Int64 {
                 min(try keyspace.transfers.size(column, in: database, of: keyspace.rows), size)
             }
@@ -43,7 +43,7 @@ package struct KeyCounts: Hashable, Sendable {
 
     /// Decodes the answer to `Query.keyCounts` or `Query.databaseSizes`. Returns nil for any other outcome.
     package init?(_ outcome: Outcome) {
-        let columns: [WritableKeyPath<Entry, Int64>] = Self.columns
+        let columns = Self.columns
         guard case .integers(let numbers) = outcome, [Database.count, Database.count * columns.count].contains(numbers.count) else {
             return nil
         }

@@ -16,7 +16,7 @@ struct Keyspace<Base: ReadableRows> {
     }
 
     private func storedRandomKey(seed: UInt64, in database: Database) throws -> Key? {
-        let indexed: Database? = indexed(database)
+        let indexed = indexed(database)
         var draw = RandomKey(seed: seed, onlyIn: indexed)
         let size = rows.size(of: database)
         guard size > 0 else { return nil }
@@ -39,8 +39,8 @@ struct Keyspace<Base: ReadableRows> {
     /// reused.
     func page(after: UInt64, count: Int, pattern: Bytes?, _ kind: KeyKind?, in database: Database?) throws -> Outcome {
         let limit = min(max(count, 1), scanCountMax)
-        let glob: Glob? = pattern.map { Glob($0) }
-        let candidates: [Key]? = after == 0 ? try shownKeys(withPrefix: glob?.literalPrefix ?? [], count: count, in: database) : nil
+        let glob = pattern.map { Glob($0) }
+        let candidates = after == 0 ? try shownKeys(withPrefix: glob?.literalPrefix ?? [], count: count, in: database) : nil
         var (keys, next): ([Key], UInt64) = try candidates.map { ($0, 0) } ?? shownKeys(after: after, limit: limit, in: database)
         if let glob { keys = keys.filter { glob.matches(name(of: $0, in: database)) } }
         if let kind {
@@ -63,7 +63,7 @@ struct Keyspace<Base: ReadableRows> {
     /// rows have the prefix, or when one such page covers the whole database anyway.
     private func shownKeys(withPrefix prefix: Bytes, count: Int, in database: Database?) throws -> [Key]? {
         guard rules >= .seventh, !prefix.isEmpty, let database else { return nil }
-        let limit: Int = min(max(count, 1), KeysWithPrefix.countMax)
+        let limit = min(max(count, 1), KeysWithPrefix.countMax)
         if indexed(database) != nil, rows.size(of: database) <= min(limit, scanCountMax) { return nil }
         return try rows.keys(withPrefix: prefix, limit: limit)?.filter {
             Database(of: $0) == database && (transfers.servesAll || transfers.shows($0))
@@ -73,17 +73,17 @@ struct Keyspace<Base: ReadableRows> {
     /// Returns the keys after a row id, and the next cursor. From feature level 4 on, rows of other databases and other shards do not count
     /// towards `limit`.
     private func shownKeys(after: UInt64, limit: Int, in database: Database?) throws -> ([Key], next: UInt64) {
-        let size: UInt64 = database.map(rows.size) ?? rows.count
-        let hasOthers: Bool = size != rows.count
-        let fills: Bool = rules >= .fourth && database != nil
+        let size = database.map(rows.size) ?? rows.count
+        let hasOthers = size != rows.count
+        let fills = rules >= .fourth && database != nil
         if fills, size == 0 { return ([], 0) }
-        let rowsMax: Int = fills ? scanCountMax : limit
+        let rowsMax = fills ? scanCountMax : limit
         var keys: [Key] = []
-        var position: UInt64 = after
-        var readCount: Int = 0
+        var position = after
+        var readCount = 0
         while keys.count < limit, readCount < rowsMax {
-            let wanted: Int = min(max(limit, readCount), rowsMax - readCount)
-            let found: [(id: UInt64, key: Key)] = try rows.keys(after: position, limit: wanted, onlyIn: indexed(database))
+            let wanted = min(max(limit, readCount), rowsMax - readCount)
+            let found = try rows.keys(after: position, limit: wanted, onlyIn: indexed(database))
             for row in found where keys.count < limit {
                 position = row.id
                 if transfers.servesAll || transfers.shows(row.key), !hasOthers || Database(of: row.key) == database { keys.append(row.key) }

@@ -248,8 +248,8 @@ package enum Mutation: Sendable {
         case .watchAbsent: self = .watchAbsent(keys: try reader.readList())
         case .openSession: self = .openSession(timeToLive: try reader.read())
         case .keepSession:
-            let hasList: Bool = reader.remaining > 0
-            let unanswered: [UInt64] = hasList ? try reader.readList { (item) throws(CodingError) in try item.read(UInt64.self) } : []
+            let hasList = reader.remaining > 0
+            let unanswered = hasList ? try reader.readList { (item) throws(CodingError) in try item.read(UInt64.self) } : []
             guard hasList != unanswered.isEmpty, zip(unanswered, unanswered.dropFirst()).allSatisfy(<) else {
                 throw .malformed("the unanswered commands of a session")
             }

@@ -116,7 +116,7 @@ package struct Procedure: Hashable, Sendable {
         procedure.tracker = nil
         procedure.notes = []
         procedure.requests = requests.map { copy in
-            let request: [Bytes] = copy.all
+            let request = copy.all
             guard request[0].starts(with: "EVALSHA".utf8), request.count > 1, let text = texts[request[1]] ?? nil else { return copy }
             return CopiedArguments([Bytes("EVAL".utf8) + request[0].dropFirst("EVALSHA".utf8.count), text] + request.dropFirst(2))
         }
@@ -192,10 +192,10 @@ extension CopiedArguments {
     }
 
     fileprivate init(from reader: inout ByteReader) throws(CodingError) {
-        let count: Int = try reader.readCount()
+        let count = try reader.readCount()
         guard count > 0 else { throw .malformed("a request without a name") }
-        var checked: ByteReader = reader
-        var byteCount: Int = 0
+        var checked = reader
+        var byteCount = 0
         for _ in 0..<count { byteCount += try reader.readView(reader.readCount()).count }
         self.init(count: count, byteCount: byteCount) { _, copy in (try? checked.readView(checked.readCount())).map(copy) }
     }

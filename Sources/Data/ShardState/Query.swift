@@ -245,7 +245,7 @@ package enum Query: ByteForm, Sendable {
             let after = try reader.read(UInt64.self)
             guard let count = Int(exactly: try reader.read(Int64.self)) else { throw .malformed("the count of a scan") }
             let pattern = try reader.readOptional()
-            let wanted: Int = kind == .scan ? -1 : Int(try reader.read(UInt8.self)) - (kind == .scanDatabase ? 1 : 0)
+            let wanted = kind == .scan ? -1 : Int(try reader.read(UInt8.self)) - (kind == .scanDatabase ? 1 : 0)
             let keyKind = UInt8(exactly: wanted).flatMap(KeyKind.init)
             guard wanted < 0 || keyKind != nil else { throw .malformed("the kind of a key") }
             var database: Database? = .first

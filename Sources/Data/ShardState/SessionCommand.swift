@@ -149,7 +149,7 @@ extension SessionCommand: ByteForm {
         let hasLimit = Self.hasAnswerLimit(kind: kind) && reader.remaining >= Self.limitByteCount + timeByteCount
         let answerBytesMax = hasLimit ? try reader.read(UInt32.self) : nil
         let hasWork = Self.takesSteps(kind: kind) && hasLimit == Self.hasAnswerLimit(kind: kind)
-        let isMarked: Bool = (hasLimit || kind == Flush.oneDatabaseKind) && reader.remaining == Self.workByteCount + 1 + timeByteCount
+        let isMarked = (hasLimit || kind == Flush.oneDatabaseKind) && reader.remaining == Self.workByteCount + 1 + timeByteCount
         let workMax = isMarked || hasWork && reader.remaining == Self.workByteCount + timeByteCount ? try reader.read(UInt16.self) : nil
         guard let rules = isMarked ? EntryRules(mark: try reader.read()) : .third,
             !isMarked || hasLimit || Self.isMarkedFlush(kind: kind, rules: rules)
@@ -208,7 +208,7 @@ extension SessionCommand: ByteForm {
             return
         }
         let all = UInt64(answerBytesMax) | UInt64(workMax) << 32 | UInt64(rules.rawValue) << 48
-        let count: Int = limitByteCount + workByteCount + (rules.mark == nil ? 0 : 1)
+        let count = limitByteCount + workByteCount + (rules.mark == nil ? 0 : 1)
         withUnsafeBytes(of: all.littleEndian) { insert(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
     }
 
@@ -236,7 +236,7 @@ extension SessionCommand: ByteForm {
 
     /// Overwrites the wall time of an encoded clock reset. Requires that `isClockReset`, and that the command has no limits yet.
     package static func write(wallTime: UInt64, into bytes: inout [UInt8]) {
-        let end: Int = bytes.count - timeByteCount
+        let end = bytes.count - timeByteCount
         withUnsafeBytes(of: wallTime.littleEndian) { bytes.replaceSubrange(end - $0.count..<end, with: $0) }
     }
 

@@ -124,7 +124,7 @@ package struct StateMachine: Hashable, Sendable {
     ) throws {
         guard case .handOver = transfer.step, let keys = transfers[transfer.link]?.keys else { return }
         // Answer `outdated`: after `conflict`, a coordinator would retry immediately, and lock more keys.
-        let outcome: Outcome = Vote.outdated(floor: deferred.parts.floor).outcome
+        let outcome = Vote.outdated(floor: deferred.parts.floor).outcome
         try refuse(deferred.takeLockRequests(in: keys), with: outcome, stamp: stamp, &rows, report)
     }
 
@@ -165,9 +165,9 @@ package struct StateMachine: Hashable, Sendable {
             if rows.isTraced { try report(.willWrite(command.mutation, slot: slot, position: nil), &rows) }
             return try interpreter.perform(command, slot: slot, on: &rows)
         }
-        let workLeft: Int = deferred.longArrivals?.workLimit(of: command, usual: Int(workMax)) ?? Int(workMax)
+        let workLeft = deferred.longArrivals?.workLimit(of: command, usual: Int(workMax)) ?? Int(workMax)
         var run = CommandRun(command, slot: slot, CommandProgress(time: rows.time), workLeft: workLeft)
-        let outcome: Outcome? = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
+        let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
         switch outcome {
         case nil, .failed(.deferred)?, .failed(.takesLong)?: if command.rules >= .seventh { deferred.countLongArrival(at: stamp) }
         default: break
@@ -209,7 +209,7 @@ package struct StateMachine: Hashable, Sendable {
         let used = keys.filter(deferred.use)
         let limit = command.workMax.map { WorkLimit(Int($0)) }
         guard !used.isEmpty else { return try interpreter.perform(command, slot: slot, on: &rows, limit: limit) }
-        let outcome: Outcome = try interpreter.perform(removal(keys.filter { !deferred.use($0) }), slot: slot, on: &rows, limit: limit)
+        let outcome = try interpreter.perform(removal(keys.filter { !deferred.use($0) }), slot: slot, on: &rows, limit: limit)
         // Avoid `done`, since the leader counts only the entries that have another outcome.
         if skipsUsed { return outcome == .done ? .integer(0) : outcome }
         deferred.add(DeferredCommand(removal(used), slot: slot, CommandProgress(time: rows.time)))
@@ -219,16 +219,16 @@ package struct StateMachine: Hashable, Sendable {
     private mutating func participate<Base: Rows>(
         _ participant: Participant, stamp: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
-        let command: SessionCommand = participant.command
+        let command = participant.command
         // The decisions that finish a backup have no session.
-        let admission: Sessions.Admission? = command.session == .none ? nil : sessions.admit(command, stamp: stamp)
+        let admission = command.session == .none ? nil : sessions.admit(command, stamp: stamp)
         if case .settled(let outcome)? = admission {
             try report(.refused(.all, slot: participant.slot), &rows)
             return outcome
         }
         interpreter.noteArrival(of: command.mutation)
-        let hadPart: Bool = participant.step.id.map { deferred.parts[$0] != nil } ?? false
-        let outcome: Outcome = try participant.perform(&deferred, &interpreter, on: &rows, report: report)
+        let hadPart = participant.step.id.map { deferred.parts[$0] != nil } ?? false
+        let outcome = try participant.perform(&deferred, &interpreter, on: &rows, report: report)
         if case .fresh(let index)? = admission { sessions.keep(outcome, of: command, at: index) }
         if let refusal = RefusedCommands(of: command.mutation, outcome) { try report(.refused(refusal, slot: participant.slot), &rows) }
         // Start the waiting commands now. A separate step would cost them another commit.
@@ -248,7 +248,7 @@ package struct StateMachine: Hashable, Sendable {
         workMax: UInt16, continuesOne: Bool, slot: UInt64, stamp: UInt64, on rows: inout Base,
         report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
-        let workMax: Int = max(Int(workMax), 1)
+        let workMax = max(Int(workMax), 1)
         var kept = [DeferredOutcomes.Kept]()
         var workLeft = 0
         var interpreter = interpreter
@@ -258,13 +258,13 @@ package struct StateMachine: Hashable, Sendable {
             if next.command.session != .none { kept.append(.init(outcome, of: next.command.id, slot: next.slot, stamp: stamp)) }
             return true
         }
-        let offset: ClockOffset = clockOffset
+        let offset = clockOffset
         var finishedReset: UInt64?
         func reset(_ next: inout DeferredCommand, by milliseconds: UInt64) throws -> Bool {
             // The first turn only takes the lock. So a reset never finishes in `beginWaiting`, among commands that still have the old time.
             guard exchange(&next.progress.lastStep, with: slot) != 0 else { return false }
             next.progress.write.workLeft = workMax
-            let isDone: Bool = try TimeShift(milliseconds: milliseconds).proceed(&next.progress.write, on: &rows)
+            let isDone = try TimeShift(milliseconds: milliseconds).proceed(&next.progress.write, on: &rows)
             try report(.wrote(next.command.mutation, slot: next.slot, isLast: isDone), &rows)
             if isDone { finishedReset = milliseconds }
             return try isDone && finish(next, with: .integer(Int64(clamping: milliseconds)))

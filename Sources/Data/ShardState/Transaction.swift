@@ -59,7 +59,7 @@ package struct Transaction: Hashable, Sendable {
 
     var keys: CommandKeys {
         // Include the rows that a script read: it must not rely on leftover rows of keys that moved. Release 0.2.0 does not check this.
-        var named: [Key] = conditions.map(\.key)
+        var named = conditions.map(\.key)
         named.reserveCapacity(named.count + commands.count + expected.count)
         for command in commands { if case .one(let key) = command.keys { named.append(key) } else { named += command.keys.all } }
         if preconditions != nil { for row in expected { named.append(row.key) } }
@@ -151,7 +151,7 @@ package struct ExpectedRow: Hashable, Sendable {
             return content == nil && expiresAt == nil
         }
         guard let content, row.expiresAt == expiresAt else { return false }
-        var found: RowContent = row.content
+        var found = row.content
         if content.first == UInt8(ascii: "0"), case .collection(var collection) = found {
             collection.id = 0
             found = .collection(collection)
@@ -214,7 +214,7 @@ extension Transaction {
         let reply = try reader.readOptional()
         var positions: [UInt32] = []
         var commands: [Command] = []
-        let count: Int = try reader.readCount()
+        let count = try reader.readCount()
         commands.reserveCapacity(min(count, 1024))
         for index in 0..<count {
             let kind = try reader.read(UInt8.self)

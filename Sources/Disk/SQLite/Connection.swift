@@ -63,7 +63,7 @@ package struct Connection: ~Copyable {
 
     /// Lets `body` write the rows of `sqlite_schema`, and makes all connections read it again.
     package borrowing func editingSchema(_ body: () throws(StorageError) -> Void) throws(StorageError) {
-        let version: Int64 = try integer("PRAGMA schema_version") ?? 0
+        let version = try integer("PRAGMA schema_version") ?? 0
         try database.check(decree_sqlite3_db_config(database.pointer, SQLITE_DBCONFIG_DEFENSIVE, 0))
         defer {
             sqlite3_exec(database.pointer, "PRAGMA writable_schema = RESET", nil, nil, nil)

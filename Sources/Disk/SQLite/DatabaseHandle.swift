@@ -69,7 +69,7 @@ final class DatabaseHandle {
     /// Runs `call`, and retries once with unparsable schema objects skipped. Otherwise one view in a newer SQLite's syntax would make every
     /// statement on the file fail. In defensive mode, `WRITABLE_SCHEMA` has no other effect than that.
     func retryingPastUnparsableSchema(_ call: () -> Int32) -> Int32 {
-        let code: Int32 = call()
+        let code = call()
         guard code & 0xFF == SQLITE_CORRUPT, mayIgnoreUnparsableSchema, !hasUnparsableSchema,
             String(cString: sqlite3_errmsg(pointer)).hasPrefix("malformed database schema")
         else { return code }

@@ -83,7 +83,7 @@ package final class FileLayer {
     /// Adds the layer to a file. A VFS calls this for each file that it opens, with the arguments that it got from SQLite.
     package static func add(to file: UnsafeMutablePointer<sqlite3_file>, path: UnsafePointer<CChar>?, flags: Int32, pacing: Pacing?) {
         guard flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL) != 0, let base = file.pointee.pMethods else { return }
-        let isLog: Bool = flags & SQLITE_OPEN_WAL != 0
+        let isLog = flags & SQLITE_OPEN_WAL != 0
         let layer = FileLayer(file, base, isLog: isLog, isWritable: flags & SQLITE_OPEN_READWRITE != 0, pacing: pacing)
         if isLog {
             let database = of(sqlite3_database_file_object(path))
@@ -118,7 +118,7 @@ package final class FileLayer {
     private static func of(_ file: File?) -> FileLayer { table(of: file).pointee.layer }
 
     private static func methods(over base: sqlite3_io_methods) -> sqlite3_io_methods {
-        var methods: sqlite3_io_methods = base
+        var methods = base
         methods.xWrite = { FileLayer.of($0).write(UnsafeRawBufferPointer(start: $1, count: Int($2)), at: $3) }
         methods.xRead = { FileLayer.of($0).read(into: UnsafeMutableRawBufferPointer(start: $1, count: Int($2)), at: $3) }
         methods.xSync = { file, flags in FileLayer.of(file).flushed { $0.syncForSQLite(flags) } }
@@ -131,8 +131,8 @@ package final class FileLayer {
             methods.xShmUnmap = { FileLayer.of($0).unmap(deletes: $1) }
         }
         methods.xClose = { file in
-            let table: UnsafeMutablePointer<Table> = FileLayer.table(of: file)
-            let layer: FileLayer = table.move().layer
+            let table = FileLayer.table(of: file)
+            let layer = table.move().layer
             table.deallocate()
             if layer.isLog { layer.checker?.isLogOpen = false }
             file?.pointee.pMethods = layer.base
@@ -317,7 +317,7 @@ package final class FileLayer {
     }
 
     private func writeThrough(_ bytes: UnsafeRawBufferPointer, at offset: Int64) -> Int32 {
-        let code: Int32 = base.pointee.xWrite(file, bytes.baseAddress, Int32(bytes.count), offset)
+        let code = base.pointee.xWrite(file, bytes.baseAddress, Int32(bytes.count), offset)
         unsyncedBytes += bytes.count
         guard code == SQLITE_OK, let pacing, unsyncedBytes >= pacing.syncedBytes else { return code }
         return syncAndRest(since: .now)

@@ -17,13 +17,13 @@ struct FrameBuffer {
 
     mutating func write(_ chunk: UnsafeRawBufferPointer, at offset: Int64, isDue: Bool, _ write: Write) -> Int32 {
         if offset != end {
-            let code: Int32 = flush(write)
+            let code = flush(write)
             guard code == SQLITE_OK else { return code }
             start = offset
         }
         bytes.append(contentsOf: chunk)
         guard isDue || bytes.count >= Self.gatheredBytesMax else { return SQLITE_OK }
-        let code: Int32 = flush(write)
+        let code = flush(write)
         // A failed commit must not reach the file later.
         if code != SQLITE_OK { bytes.removeLast(chunk.count) }
         return code
@@ -36,7 +36,7 @@ struct FrameBuffer {
     /// Writes the buffered frames. After an error they stay buffered, since SQLite may continue the transaction.
     mutating func flush(_ write: Write) -> Int32 {
         guard !bytes.isEmpty else { return SQLITE_OK }
-        let code: Int32 = bytes.withUnsafeBytes { write($0, start) }
+        let code = bytes.withUnsafeBytes { write($0, start) }
         guard code == SQLITE_OK else { return code }
         start = end
         bytes.removeAll(keepingCapacity: true)

@@ -32,7 +32,7 @@ package enum LayeredVFS {
     ) -> Int32 {
         guard let base, let file else { return SQLITE_CANTOPEN }
         if flags & SQLITE_OPEN_MAIN_DB != 0, flags & SQLITE_OPEN_CREATE != 0, let path { createIfMissing(path) }
-        let code: Int32 = base.pointee.xOpen(base, path, file, flags, outFlags)
+        let code = base.pointee.xOpen(base, path, file, flags, outFlags)
         guard code == SQLITE_OK else { return code }
         if flags & SQLITE_OPEN_WAL != 0, let path, FileLayer.isWritable(sqlite3_database_file_object(path)), !syncDirectory(of: path) {
             _ = file.pointee.pMethods.pointee.xClose(file)

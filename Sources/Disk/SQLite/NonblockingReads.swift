@@ -87,7 +87,7 @@ package final class NonblockingReads {
     private static func read(_ descriptor: Int32, into bytes: UnsafeMutableRawPointer?, count: Int, at offset: Int) -> Int {
         guard let current else { return original?.read(descriptor, bytes, count, offset) ?? -1 }
         // After a short read, SQLite asks for the rest. tmpfs rejects the no-wait flag, with an error other than `EAGAIN`.
-        let result: Int = decree_read_without_waiting(descriptor, bytes, count, offset)
+        let result = decree_read_without_waiting(descriptor, bytes, count, offset)
         // Linux 5.9 and 5.10 may return 0 although the file has the bytes. SQLite would treat that as the end of the file, and fill in
         // zeros.
         if result == 0 {
@@ -104,7 +104,7 @@ package final class NonblockingReads {
     }
 
     private func readAround(_ offset: Int, in descriptor: Int32) {
-        let window: Int = offset / Self.windowBytes
+        let window = offset / Self.windowBytes
         guard readsAround, exchange(&lastWindow, with: window) != window, Self.readAroundBudget.load(ordering: .relaxed) > 0 else { return }
         Self.readAroundBudget.subtract(Self.windowBytes, ordering: .relaxed)
         posix_fadvise(descriptor, window * Self.windowBytes, Self.windowBytes, POSIX_FADV_WILLNEED)

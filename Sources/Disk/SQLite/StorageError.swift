@@ -74,7 +74,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
 
     private static func lacksInodes(beside path: String) -> Bool {
         var status = statvfs()
-        let directory: String = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+        let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
         return statvfs(directory, &status) == 0 && status.f_files > 0 && status.f_favail < 4
     }
 

@@ -57,7 +57,7 @@ package struct Authority: Sendable {
     }
 
     func names(in shown: [NIOSSLCertificate]) async -> Result<[String], EncryptionProblem> {
-        let chain: [Certificate] = shown.compactMap(Certificate.init)
+        let chain = shown.compactMap(Certificate.init)
         guard let leaf = chain.first, chain.count == shown.count else {
             return .failure(EncryptionProblem(shown.isEmpty ? "it shows no certificate" : "its certificate \(Certificate.unreadable)"))
         }
@@ -70,7 +70,7 @@ package struct Authority: Sendable {
         switch await verifier.validate(leaf: leaf, intermediates: CertificateStore(chain.dropFirst())) {
         case .validCertificate: return .success(leaf.nodeNames)
         case .couldNotValidate(let failures):
-            let reason: String? = failures.first.map { "is refused: \(Self.text(of: $0.policyFailureReason))" }
+            let reason = failures.first.map { "is refused: \(Self.text(of: $0.policyFailureReason))" }
             return .failure(EncryptionProblem(cause(in: chain, otherwise: reason ?? "is not from this cluster's authority")))
         }
     }
@@ -80,8 +80,8 @@ package struct Authority: Sendable {
         guard let leaf = chain.first else { return [] }
         let path: UnfoldFirstSequence<Certificate> = sequence(first: leaf) { last in
             guard !roots.contains(last) else { return nil }
-            let trusted: [Certificate] = roots.filter { $0.subject == last.issuer }
-            let shown: [Certificate] = chain.filter { $0.subject == last.issuer && $0 != last }
+            let trusted = roots.filter { $0.subject == last.issuer }
+            let shown = chain.filter { $0.subject == last.issuer && $0 != last }
             return (trusted.isEmpty ? shown : trusted).max { $0.notValidAfter < $1.notValidAfter }
         }
         return Array(path.dropFirst().prefix(chain.count))
@@ -95,9 +95,9 @@ package struct Authority: Sendable {
 
     /// Finds out why a chain was refused, since the verifier does not say which rule was broken.
     private func cause(in chain: [Certificate], otherwise: String) -> String {
-        let own: String = "the certificate of \(chain[0].nodeNames.first ?? "nobody")"
+        let own = "the certificate of \(chain[0].nodeNames.first ?? "nobody")"
         for certificate in [chain[0]] + issuers(of: chain) {
-            let name: String = certificate == chain[0] ? own : "the authority \(certificate.subject)"
+            let name = certificate == chain[0] ? own : "the authority \(certificate.subject)"
             guard certificate.notValidAfter > Date() else {
                 return "\(name) has expired, on \(certificate.notValidAfter.formatted(.iso8601))"
             }
@@ -105,7 +105,7 @@ package struct Authority: Sendable {
             guard roots.contains(certificate) || Self.signaturesOfCertificates.contains(certificate.signatureAlgorithm) else {
                 return "\(name) has a signature that nodes can't check, such as RSA-PSS: have it signed with ECDSA, Ed25519 or PKCS #1"
             }
-            let known: [ASN1ObjectIdentifier] = RFC5280Policy().verifyingCriticalExtensions + NamesAndUses().verifyingCriticalExtensions
+            let known = RFC5280Policy().verifyingCriticalExtensions + NamesAndUses().verifyingCriticalExtensions
             if let unknown = certificate.extensions.first(where: { $0.critical && !known.contains($0.oid) }) {
                 return "\(name) has the critical extension \(unknown.oid), which nodes do not know: issue it without that mark"
             }

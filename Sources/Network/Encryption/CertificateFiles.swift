@@ -13,9 +13,9 @@ struct CertificateFiles {
 
     init(folder: String, node: String) throws(EncryptionProblem) {
         let paths = CertificatePaths(folder: folder, node: node)
-        let authorityPath: String = paths.authority
-        let path: String = paths.certificate
-        let keyPath: String = paths.key
+        let authorityPath = paths.authority
+        let path = paths.certificate
+        let keyPath = paths.key
         let authorityBytes = try Self.read(authorityPath)
         guard let authorities = try? NIOSSLCertificate.fromPEMBytes(authorityBytes), !authorities.isEmpty else {
             throw EncryptionProblem("\(authorityPath) has no certificate in PEM form")
@@ -37,7 +37,7 @@ struct CertificateFiles {
                 "\(path) is the certificate of \(certificate.nodeNames.first ?? "nobody"), and not of \(node): it needs that DNS name")
         }
         self.certificate = certificate
-        let issuers: [Certificate] = authority.issuers(of: chain.compactMap(Certificate.init))
+        let issuers = authority.issuers(of: chain.compactMap(Certificate.init))
         expiry = CertificateExpiry(own: certificate.notValidAfter, authority: issuers.map(\.notValidAfter).min())
     }
 
@@ -49,9 +49,9 @@ struct CertificateFiles {
         if let uses = try? certificate.extensions.extendedKeyUsage, !uses.contains(.serverAuth) {
             return "its extended key usage lacks serverAuth"
         }
-        let names: SubjectAlternativeNames = (try? certificate.extensions.subjectAlternativeNames) ?? SubjectAlternativeNames()
+        let names = (try? certificate.extensions.subjectAlternativeNames) ?? SubjectAlternativeNames()
         guard let address = CertificateMaker.bytes(ofAddress: host) else {
-            let parent: String = "*" + host.drop { $0 != "." }
+            let parent = "*" + host.drop { $0 != "." }
             return certificate.nodeNames.contains { [host, parent].map { $0.lowercased() }.contains($0.lowercased()) }
                 ? nil : "it lacks the name \(host)"
         }
@@ -60,7 +60,7 @@ struct CertificateFiles {
 
     private static func read(_ path: String) throws(EncryptionProblem) -> [UInt8] {
         do { return Array(try Data(contentsOf: URL(fileURLWithPath: path))) } catch {
-            let exists: Bool = FileManager.default.fileExists(atPath: path)
+            let exists = FileManager.default.fileExists(atPath: path)
             throw EncryptionProblem(
                 "\(path) can't be read; \(exists ? "let user \(getuid()) read it" : "put it there; for a new cluster, decree certificates makes it")"
             )

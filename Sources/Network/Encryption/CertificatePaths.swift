@@ -10,7 +10,7 @@ package struct CertificatePaths {
 
     package init(folder: String, node: String) {
         func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: "\(folder)/\(name)") }
-        let isSecret: Bool = !has("\(node).pem") && has("tls.crt")
+        let isSecret = !has("\(node).pem") && has("tls.crt")
         authority = folder + (!has("authority.pem") && (isSecret || has("ca.crt")) ? "/ca.crt" : "/authority.pem")
         certificate = folder + (isSecret ? "/tls.crt" : "/\(node).pem")
         key = folder + (isSecret ? "/tls.key" : "/\(node).key")

@@ -27,7 +27,7 @@ package struct HTTPAccess: Sendable {
     }
 
     private static func login(_ field: String) -> Login? {
-        let words: [Substring] = field.split(separator: " ")
+        let words = field.split(separator: " ")
         guard words.count == 2, words[0].lowercased() == "basic", let bytes = Data(base64Encoded: String(words[1])),
             let colon = bytes.firstIndex(of: UInt8(ascii: ":"))
         else { return nil }

@@ -19,7 +19,7 @@ struct ReplyCursor {
     mutating func put(_ text: StaticString) { for index in 0..<text.utf8CodeUnitCount { put(text.utf8Start[index]) } }
 
     @inline(__always) mutating func endLine() {
-        let start: Int = take(2)
+        let start = take(2)
         free[start] = UInt8(ascii: "\r")
         free[start + 1] = UInt8(ascii: "\n")
     }
@@ -28,14 +28,14 @@ struct ReplyCursor {
     @inline(__always) mutating func putNumber(_ type: StaticString, _ value: Int64) {
         put(type.utf8Start[0])
         if value < 0 { put(UInt8(ascii: "-")) }
-        var rest: UInt64 = value.magnitude
-        var digitCount: Int = 1
+        var rest = value.magnitude
+        var digitCount = 1
         var bound: UInt64 = 10
         while digitCount < 19, rest >= bound {
             digitCount += 1
             bound &*= 10
         }
-        let start: Int = take(digitCount)
+        let start = take(digitCount)
         for index in (start..<start + digitCount).reversed() {
             free[index] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest % 10)
             rest /= 10
@@ -45,7 +45,7 @@ struct ReplyCursor {
 
     @inline(__always) mutating func putBulk(_ bytes: UnsafeRawBufferPointer) {
         if bytes.count < 100 { putShortLength(UInt32(truncatingIfNeeded: bytes.count)) } else { putNumber("$", Int64(bytes.count)) }
-        let start: Int = take(bytes.count &+ 2)
+        let start = take(bytes.count &+ 2)
         guard let place = free.baseAddress?.advanced(by: start) else { return }
         if let source = bytes.baseAddress { place.copyMemory(from: source, byteCount: bytes.count) }
         place.storeBytes(of: Self.lineEnd.littleEndian, toByteOffset: bytes.count, as: UInt16.self)
@@ -55,8 +55,8 @@ struct ReplyCursor {
     @inline(__always) private mutating func putShortLength(_ length: UInt32) {
         let zero = UInt32(UInt8(ascii: "0"))
         if length >= 10 { put(UInt8(ascii: "$")) }
-        let first: UInt32 = length >= 10 ? zero &+ length / 10 : UInt32(UInt8(ascii: "$"))
-        let line: UInt32 = first | (zero &+ length % 10) << 8 | UInt32(Self.lineEnd) << 16
+        let first = length >= 10 ? zero &+ length / 10 : UInt32(UInt8(ascii: "$"))
+        let line = first | (zero &+ length % 10) << 8 | UInt32(Self.lineEnd) << 16
         free.storeBytes(of: line.littleEndian, toByteOffset: take(4), as: UInt32.self)
     }
 

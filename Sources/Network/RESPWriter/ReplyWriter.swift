@@ -25,7 +25,7 @@ extension ByteBuffer {
             version == .resp3 ? writeItems("%", items.count / 2, items, as: version) : writeItems("*", items.count, items, as: version)
         case .strings(let strings): writeStrings("*", strings.count, strings, as: version)
         case .stringMap(let strings):
-            let isMap: Bool = version == .resp3
+            let isMap = version == .resp3
             writeStrings(isMap ? "%" : "*", isMap ? strings.count / 2 : strings.count, strings, as: version)
         case .pairs(let items): version == .resp3 ? writePairs(items, as: version) : writeItems("*", items.count, items, as: version)
         case .scoredMembers(let strings):
@@ -45,7 +45,7 @@ extension ByteBuffer {
     }
 
     private mutating func writeStrings(_ type: StaticString, _ count: Int, _ strings: StringList, as version: ProtocolVersion) {
-        var bytesMax: Int = ReplyCursor.numberBytesMax
+        var bytesMax = ReplyCursor.numberBytesMax
         strings.forEachInPlace { bytesMax += ReplyCursor.bulkBytesMax($0?.count ?? 0) }
         write(bytesMax: bytesMax) { cursor in
             cursor.putNumber(type, Int64(count))
@@ -55,7 +55,7 @@ extension ByteBuffer {
 
     private mutating func writeScoredPairs(_ strings: StringList) {
         writeNumber("*", Int64(strings.count / 2))
-        var isScore: Bool = false
+        var isScore = false
         strings.forEachInPlace { string in
             defer { isScore.toggle() }
             if !isScore { writeStaticString("*2\r\n") }
@@ -88,7 +88,7 @@ extension ByteBuffer {
     }
 
     private mutating func writeLine(_ type: StaticString, _ text: String) {
-        var text: String = text
+        var text = text
         text.withUTF8 { writeLine(type, bytes: UnsafeRawBufferPointer($0)) }
     }
 

@@ -20,9 +20,9 @@ package struct SocketFile: Sendable {
         unlink(socket.path)
         path = socket.path
         descriptor = Self.makeSocket()
-        let code: Int32 = Self.call(descriptor, socket.path) { bind($0, $1, $2) }
+        let code = Self.call(descriptor, socket.path) { bind($0, $1, $2) }
         guard code == 0, chmod(socket.path, socket.mode) == 0 else {
-            let reason: String = Listening.reason(code == 0 ? errno : code)
+            let reason = Listening.reason(code == 0 ? errno : code)
             if code == 0 { unlink(socket.path) }
             close(descriptor)
             throw Problem(description: reason)
@@ -39,12 +39,12 @@ package struct SocketFile: Sendable {
     package static func problem(at path: String) -> String? {
         let folder = String(path.dropLast(path.reversed().prefix { $0 != "/" }.count))
         guard access(folder, W_OK | X_OK) == 0 else {
-            let reason: String = Listening.reason(errno)
+            let reason = Listening.reason(errno)
             return "\(folder): \(reason); user \(getuid()) has to be able to write into that directory"
         }
         guard let status = status(path) else { return nil }
         guard status.st_mode & S_IFMT == S_IFSOCK else { return "a file that is no socket is in the way: move it, or choose another path" }
-        let descriptor: Int32 = makeSocket()
+        let descriptor = makeSocket()
         defer { close(descriptor) }
         switch call(descriptor, path, { connect($0, $1, $2) }) {
         case ECONNREFUSED, ENOENT: return nil
@@ -65,7 +65,7 @@ package struct SocketFile: Sendable {
     }
 
     private static func status(_ path: String) -> stat? {
-        var status: stat = stat()
+        var status = stat()
         return lstat(path, &status) == 0 ? status : nil
     }
 }

@@ -288,7 +288,7 @@ extension PeerConnection: StreamDelegate {
         }
         // A peer without TLS disconnects. While the cluster migrates to TLS, attempts alternate between TLS and plain TCP. A peer that has
         // TLS, or is only silent, never gets plain TCP: otherwise a bad certificate would turn encryption off.
-        let hasTLS: Bool = exchange(&hasShownCertificate, with: false) || stream.error.map(Encryption.isAlert) ?? false
+        let hasTLS = exchange(&hasShownCertificate, with: false) || stream.error.map(Encryption.isAlert) ?? false
         if hasTLS {
             cutOffsLeft = Self.cutOffsMax
         } else if !isPlain, silence <= limits.streamSilenceMax {

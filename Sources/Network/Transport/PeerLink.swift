@@ -108,7 +108,7 @@ final class PeerLink {
             guard heldQueries.count < Self.heldQueriesMax else { return counts.value.queueDropped += 1 }
             return heldQueries.append((body, shard, .now()))
         }
-        let level: FeatureLevel = codec.supportedLevel(of: peer)
+        let level = codec.supportedLevel(of: peer)
         guard level.rawValue >= body.neededLevel, let body = level >= .v3 ? body : body.forEarlierRelease else { return }
         connection?.send(byteCountMax: messageByteCountMax) { $0.writeSection(body, shard: shard, version: $1) }
     }

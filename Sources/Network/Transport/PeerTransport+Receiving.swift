@@ -86,7 +86,7 @@ extension PeerTransport: StreamDelegate {
         if let certified = stream.certifiedNames, !certified.contains(names[Int(link.peer.rawValue)]) { throw .uncertified(link.peer) }
         stream.sender = link.peer
         link.heard(on: .streamIn)
-        var isGreeting: Bool = false
+        var isGreeting = false
         while let section = try frame.nextSection() {
             if case .link(let message) = section {
                 if case .greeting = message { isGreeting = true }

@@ -113,7 +113,7 @@ extension Handover: WireCoded {
 
     init(from reader: inout BodyReader) throws(WireError) {
         let ballot = try Ballot(from: &reader)
-        let hasHolders: Bool = reader.remaining > 0
+        let hasHolders = reader.remaining > 0
         self.init(ballot: ballot, holders: hasHolders ? try [NodeID](from: &reader) : [])
         guard holders.isEmpty != hasHolders else { throw .malformed("an empty list of holders") }
     }

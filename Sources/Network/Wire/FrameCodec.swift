@@ -185,7 +185,7 @@ package final class FrameCodec {
     /// The hello in the buffer's first frame, if that frame is addressed to this node, and comes from an unknown node of a cluster with the
     /// same name and shards. `header` refuses such a frame.
     package func helloOfUnknownSender(in buffer: ByteBuffer) -> Hello? {
-        var buffer: ByteBuffer = buffer
+        var buffer = buffer
         guard let header = try? FrameHeader(peeking: buffer, newestVersion: newestVersion), header.receiver == node,
             Int(header.sender.rawValue) >= names.count, let frame = try? readFrame(from: &buffer, header: header),
             let hello = try? frame.peekHello(), hello.shards == shards

@@ -69,7 +69,7 @@ extension Heartbeat {
         lease.write(to: &bytes)
         lastAcknowledged.write(to: &bytes)
         // Without the horizon, the receiver would consider its table fresher than it is.
-        let probe: Instant? = version >= WireVersion.horizons || horizon == chosenUpTo ? answeredProbe : nil
+        let probe = version >= WireVersion.horizons || horizon == chosenUpTo ? answeredProbe : nil
         probe.writeOptional(to: &bytes)
         guard version > WireVersion.first else { return }
         bytes.writeFlags(quiescenceOffer != nil, storedByAll != nil)

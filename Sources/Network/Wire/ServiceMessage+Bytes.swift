@@ -140,7 +140,7 @@ extension ServiceMessage {
         case .level: self = .level(try reader.integer())
         case .query:
             let token: UInt64 = try reader.integer()
-            let hasConnection: Bool = reader.version >= WireVersion.horizons ? try reader.flag() : false
+            let hasConnection = reader.version >= WireVersion.horizons ? try reader.flag() : false
             let connection: UInt64? = hasConnection ? try reader.integer() : nil
             self = .query(token: token, try reader.rest("query", Query.init(bytes:)), connection: connection)
         case .answer: self = .answer(token: try reader.integer(), try reader.rest("outcome", Outcome.init(bytes:)))

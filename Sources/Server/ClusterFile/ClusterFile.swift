@@ -66,7 +66,7 @@ package enum ClusterFile {
         let placed: [String: [NodeID]] = try fields.lists("placed").mapValues { names in nodes.filter { names.contains($0.name) }.map(\.id)
         }
         for ids in placed.values { placement.note(ids) }
-        let added: [String] = try fields.optionalList("added") ?? []
+        let added = try fields.optionalList("added") ?? []
         for case var fields? in try fields.mappings("shards") {
             let memory = Memory(placed: placed[fields.name] ?? [], isAdded: added.contains(fields.name))
             shards.append(try shard(from: &fields, nodes: nodes, usualReplicas: replicas, memory, &placement))
@@ -87,7 +87,7 @@ package enum ClusterFile {
 
     /// Parses an address without a port, and strips the brackets of IPv6. Returns nil if the text is not such an address.
     package static func host(_ text: String) -> String? {
-        let host: String = text.hasPrefix("[") && text.hasSuffix("]") ? String(text.dropFirst().dropLast()) : text
+        let host = text.hasPrefix("[") && text.hasSuffix("]") ? String(text.dropFirst().dropLast()) : text
         // A single colon separates a port. An IPv6 address has at least two colons.
         return host.count(where: { $0 == ":" }) == 1 ? nil : (try? Address(text: "[\(host)]:1"))?.host
     }
@@ -111,7 +111,7 @@ package enum ClusterFile {
     }
 
     private static func socket(from fields: inout YAMLFields) throws(ConfigurationProblem) -> UnixSocket? {
-        let mode: String? = try fields.optionalText("socket-mode")
+        let mode = try fields.optionalText("socket-mode")
         if let mode, let problem = UnixSocket.problem(withMode: mode) { throw fields.problem("socket-mode", problem) }
         guard let path = try fields.optionalText("socket") else {
             guard mode == nil else { throw fields.problem("socket-mode", "the node has no socket: add socket: PATH") }
@@ -137,9 +137,9 @@ package enum ClusterFile {
             from: &fields, nodes: nodes, leader: leader, witnesses: witnesses, usualReplicas: usualReplicas, placed: memory.placed,
             &placement)
         let source = try fields.optionalText("from").map { ShardID(name: $0) }
-        let target: ShardID? = try fields.optionalText("into").map { ShardID(name: $0) }
-        let isRemoved: Bool = try isMarked("removed", &fields)
-        let reads: ReadMode? = try fields.choice("reads", of: ReadMode.self)
+        let target = try fields.optionalText("into").map { ShardID(name: $0) }
+        let isRemoved = try isMarked("removed", &fields)
+        let reads = try fields.choice("reads", of: ReadMode.self)
         try fields.refuseOthers()
         return ShardDescription(
             id: ShardID(name: fields.name), name: fields.name, keys: keys, preferredLeader: leader, nodes: ids, source: source,
@@ -190,10 +190,10 @@ package enum ClusterFile {
             placement.note(ids)
             return ids
         }
-        let usable: [NodeID] = nodes.filter { !$0.isDrained }.map(\.id)
+        let usable = nodes.filter { !$0.isDrained }.map(\.id)
         guard let wanted = count ?? usualReplicas else { return usable.count == nodes.count ? nil : usable }
         guard wanted <= usable.count else {
-            let which: String = usable.count == nodes.count ? "" : " that are not drained"
+            let which = usable.count == nodes.count ? "" : " that are not drained"
             throw fields.problem("replicas", "there are only \(usable.count) nodes\(which) for \(wanted) replicas")
         }
         return placement.choose(wanted, leader: leader, witnesses: witnesses, keeping: placed)

@@ -12,7 +12,7 @@ package enum ClusterFindings {
             let leader = shard.preferredLeader.flatMap(cluster.node)?.name
             let names = shard.nodes.map { ", on " + $0.compactMap { cluster.node($0)?.name }.joined(separator: ", ") } ?? ""
             let source = cluster.shards.first { $0.id == shard.source }.map { ", which come from \($0.name)" } ?? ""
-            let target: String = cluster.history.target(of: shard).map { ", merged into \($0.name)" } ?? ""
+            let target = cluster.history.target(of: shard).map { ", merged into \($0.name)" } ?? ""
             return CheckFinding.intact(
                 "\(shard.name): keys \(shard.keys.text)" + source + target + names + (leader.map { ", led by \($0)" } ?? ""))
         }
@@ -35,12 +35,12 @@ package enum ClusterFindings {
 
     /// The warnings of `decree apply`.
     package static func risks(of cluster: ClusterDescription) -> [String] {
-        let nodes: [CheckFinding] = neededNodes(of: cluster)
+        let nodes = neededNodes(of: cluster)
         return (nodes + neededDatacenters(of: cluster, replicasMin: 3)).map(\.text)
     }
 
     private static func neededNodes(of cluster: ClusterDescription) -> [CheckFinding] {
-        let names: [String] = cluster.owners.filter { cluster.nodes(of: $0).count < 3 }.map(\.name)
+        let names = cluster.owners.filter { cluster.nodes(of: $0).count < 3 }.map(\.name)
         guard cluster.nodes.count > 1, !names.isEmpty else { return [] }
         return [.note("with fewer than 3 replicas, \(NameList.text(names)) \(names.count == 1 ? "survives" : "survive") no loss of a node")]
     }

@@ -63,7 +63,7 @@ package struct ClusterRows: Hashable, Sendable {
     package mutating func set(_ key: String, to value: String?, after: String? = nil) {
         let list = String(key.prefix { $0 != "/" })
         let name = String(key.drop { $0 != "/" }.dropFirst())
-        var all: [String] = names(list).filter { $0 != name || value != nil }
+        var all = names(list).filter { $0 != name || value != nil }
         if value != nil, !all.contains(name) { all.insert(name, at: all.firstIndex { $0 == after }.map { $0 + 1 } ?? all.count) }
         values[list] = (list == "settings" ? all.sorted() : all).joined(separator: " ")
         values[key] = value.flatMap { try? Yams.compose(yaml: $0) }.map(Self.line)
@@ -80,7 +80,7 @@ package struct ClusterRows: Hashable, Sendable {
 
     /// The names of the nodes that are marked `removed`, by node ID.
     package var removedNodes: [NodeID: String] {
-        let all: [(offset: Int, element: String)] = names("nodes").enumerated().filter { values["nodes/\($0.element)"] == "removed" }
+        let all = names("nodes").enumerated().filter { values["nodes/\($0.element)"] == "removed" }
         return Dictionary(uniqueKeysWithValues: all.map { (NodeID(rawValue: UInt16(clamping: $0.offset + 1)), $0.element) })
     }
 
@@ -122,7 +122,7 @@ package struct ClusterRows: Hashable, Sendable {
 
     private mutating func change(row key: String, dropping dropped: [String], adding new: [String]) {
         func name(_ field: String) -> String { String(field.prefix { $0 != ":" }) }
-        let kept: [String] = fields(ofRow: key).filter { !(dropped + new.map(name)).contains(name($0)) }
+        let kept = fields(ofRow: key).filter { !(dropped + new.map(name)).contains(name($0)) }
         set(key, to: "{ \((kept + new).joined(separator: ", ")) }")
     }
 
@@ -142,7 +142,7 @@ package struct ClusterRows: Hashable, Sendable {
     /// Converts a setting to a form that releases before 0.5.0 can read, since they read the map too. They accept no fractions, and times
     /// only as `300ms`, `5s` or `2m`.
     private static func portable(_ value: Yams.Node, of setting: String) -> Yams.Node {
-        var value: Yams.Node = value
+        var value = value
         if setting == "limits" {
             for (name, limit) in fields(value) {
                 guard let text = limit.scalar?.string, text.contains("."), let count = Quantity.byteCount(text) else { continue }

@@ -39,7 +39,7 @@ extension ParsedFile {
 
     /// The words that may be ACL rules. Comments are included, since a commented-out line still reveals its password.
     private var ruleWords: [Substring] {
-        let lines: [Substring] = (text + "\n" + (usersText ?? "")).split(whereSeparator: \.isNewline)
+        let lines = (text + "\n" + (usersText ?? "")).split(whereSeparator: \.isNewline)
         return lines.flatMap { line in line.split { $0 == " " || $0 == "\t" }.drop { !$0.lowercased().hasSuffix("user") } }
     }
 }

@@ -23,37 +23,37 @@ package struct ParsedFile: Sendable {
     /// Returns the file with the `new` rows. Its comments and formatting are kept, provided that each changed row is on one line.
     package func with(_ new: ClusterRows, name: String) throws(ExitFailure) -> ParsedFile {
         guard new != rows else { return self }
-        var lines: [String] = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map(String.init)
+        var lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map(String.init)
         if lines.last == "" { lines.removeLast() }
-        let order: [String] = new.listedKeys
+        let order = new.listedKeys
         for key in new.keys(changedSince: rows) {
-            let previous: Int? = order.firstIndex(of: key).flatMap { $0 > 0 ? Self.index(of: order[$0 - 1], in: lines) : nil }
-            let own: Int? = Self.index(of: key, in: lines)
-            let isSetting: Bool = key.hasPrefix("settings/")
-            let indent: String = isSetting ? "" : (own ?? previous).map { String(lines[$0].prefix { $0 == " " }) } ?? "  "
-            let start: Int = own ?? (isSetting ? nil : previous.map { $0 + 1 }) ?? lines.count
-            let line: [String] = new.values[key].map { ["\(indent)\(key.drop { $0 != "/" }.dropFirst()): \($0)"] } ?? []
+            let previous = order.firstIndex(of: key).flatMap { $0 > 0 ? Self.index(of: order[$0 - 1], in: lines) : nil }
+            let own = Self.index(of: key, in: lines)
+            let isSetting = key.hasPrefix("settings/")
+            let indent = isSetting ? "" : (own ?? previous).map { String(lines[$0].prefix { $0 == " " }) } ?? "  "
+            let start = own ?? (isSetting ? nil : previous.map { $0 + 1 }) ?? lines.count
+            let line = new.values[key].map { ["\(indent)\(key.drop { $0 != "/" }.dropFirst()): \($0)"] } ?? []
             lines.replaceSubrange(start..<start + (own == nil ? 0 : 1), with: line)
         }
-        let edited: ParsedFile? = try? ParsedFile(text: lines.joined(separator: "\n") + "\n")
+        let edited = try? ParsedFile(text: lines.joined(separator: "\n") + "\n")
         if let edited, edited.rows == new, edited.cluster.hasAccess(of: cluster) { return edited }
         return try ParsedFile(text: new.text(withAccessOf: text), name: name)
     }
 
     private static func index(of key: String, in lines: [String]) -> Int? {
-        let parts: [Substring] = key.split(separator: "/", maxSplits: 1)
+        let parts = key.split(separator: "/", maxSplits: 1)
         guard parts[0] != "settings" else { return lines.firstIndex { $0.hasPrefix("\(parts[1]):") } }
-        let list: ArraySlice<String> = lines.drop { !$0.hasPrefix("\(parts[0]):") }.dropFirst()
+        let list = lines.drop { !$0.hasPrefix("\(parts[0]):") }.dropFirst()
         return list.firstIndex { $0.drop { $0 == " " }.hasPrefix("\(parts[1]):") }
     }
 
     /// Replaces the file at `path`, and keeps the old one as `.former`.
     package func store(at given: String) throws(ExitFailure) {
         // Replace a symbolic link's target, and not the link.
-        let path: String = URL(fileURLWithPath: given).resolvingSymlinksInPath().path
+        let path = URL(fileURLWithPath: given).resolvingSymlinksInPath().path
         // The old file's permissions may be too open for plain passwords, if it had only hashes.
         var former = stat()
-        let keepsMode: Bool = stat(path, &former) == 0 && (!hasPlainPasswords || (try? ParsedFile(path: path))?.hasPlainPasswords == true)
+        let keepsMode = stat(path, &former) == 0 && (!hasPlainPasswords || (try? ParsedFile(path: path))?.hasPlainPasswords == true)
         let file = try OutputFile(path, mode: keepsMode ? former.st_mode & 0o777 : 0o600)
         try file.write(Array(text.utf8))
         // Some file systems have no hard links, so the former file is copied.

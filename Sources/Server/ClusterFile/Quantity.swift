@@ -51,7 +51,7 @@ package enum Quantity {
         guard let terms = terms(of: text) else { return nil }
         var nanoseconds: Int128 = 0
         for term in terms {
-            let named: TimeUnit? = TimeUnit.allCases.first { $0.names.contains(term.unit) }
+            let named = TimeUnit.allCases.first { $0.names.contains(term.unit) }
             guard let own = term.unit.isEmpty && terms.count == 1 ? defaultUnit : named else { return nil }
             nanoseconds += term.multiplied(by: own.rawValue)
         }
@@ -59,16 +59,16 @@ package enum Quantity {
     }
 
     private static func terms(of text: String) -> [Term]? {
-        var rest: Substring = text.dropFirst(text.hasPrefix("+") ? 1 : 0)
+        var rest = text.dropFirst(text.hasPrefix("+") ? 1 : 0)
         func take(while belongs: (Character) -> Bool) -> Substring {
-            let taken: Substring = rest.prefix(while: belongs)
+            let taken = rest.prefix(while: belongs)
             rest = rest[taken.endIndex...].drop { $0 == " " }
             return taken
         }
         var terms: [Term] = []
         repeat {
-            let parts: [Substring] = take { $0.isNumber || $0 == "." }.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
-            let number: String = parts.joined()
+            let parts = take { $0.isNumber || $0 == "." }.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
+            let number = parts.joined()
             guard terms.count < termsMax, number.count <= digitsMax, let digits = Int128(number) else { return nil }
             let divisor: Int128 = repeatElement(10, count: number.count - parts[0].count).reduce(1, *)
             terms.append(Term(digits: digits, divisor: divisor, unit: take(while: \.isLetter)))

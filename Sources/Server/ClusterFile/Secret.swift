@@ -29,7 +29,7 @@ package enum Secret {
         }
         let text: String
         do throws(ConfigurationProblem) { text = try FileText.read(path) } catch { throw .configuration("\(error)") }
-        let lines: [Substring] = text.split { $0 == "\n" || $0 == "\r\n" || $0 == "\r" }
+        let lines = text.split { $0 == "\n" || $0 == "\r\n" || $0 == "\r" }
         guard lines.count == 1 else {
             throw .configuration("\(path): \(lines.isEmpty ? "is empty" : "has several lines"); write only the password into it")
         }

@@ -158,7 +158,7 @@ package final class Gateway: LoopMember {
             return nil
         }
         // The client's end of a Unix socket has no address. Like Redis, show the server's socket path as the remote address too.
-        let remote: SocketAddress? = handler.listenerKind == .socket ? channel.localAddress : channel.remoteAddress
+        let remote = handler.listenerKind == .socket ? channel.localAddress : channel.remoteAddress
         let client = ClientState(
             id: id, listenerKind: handler.listenerKind, remoteAddress: Self.addressText(remote),
             localAddress: Self.addressText(channel.localAddress),

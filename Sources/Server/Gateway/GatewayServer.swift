@@ -38,8 +38,8 @@ package final class GatewayServer {
     /// means any free port, which `gateway.clientPortAddress` then holds. Fails with `GatewayListenError` if a listener can't be opened.
     package func listen(as node: NodeDescription) -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
-        let client: Address = node.listening(for: node.client)
-        let sentinel: Address? = node.sentinel.map(node.listening)
+        let client = node.listening(for: node.client)
+        let sentinel = node.sentinel.map(node.listening)
         var outdated: [ListenerKind] = []
         if addresses[.client] != client { outdated.append(.client) }
         if addresses[.sentinel] != sentinel { outdated.append(.sentinel) }
@@ -93,7 +93,7 @@ package final class GatewayServer {
     private func close(_ listeners: [ListenerKind]) -> EventLoopFuture<Void> {
         if listeners.contains(.socket) { unixSocket.take()?.file.remove() }
         for listener in listeners { addresses[listener] = nil }
-        let closing: [any Channel] = listeners.flatMap { channels.removeValue(forKey: $0) ?? [] }
+        let closing = listeners.flatMap { channels.removeValue(forKey: $0) ?? [] }
         return EventLoopFuture.andAllComplete(closing.map { $0.close() }, on: eventLoop)
     }
 

@@ -37,13 +37,13 @@ package final class RunningNode: Sendable {
         let cluster = configuration.cluster
         let node = configuration.node
         let (access, filedUsers) = try AccessFiles.read(configurationPath, cluster, node)
-        let hasMap: Bool = configuration.copy != nil
+        let hasMap = configuration.copy != nil
         let leftovers = LeftoverReplicas(configuration)
         let knownChanges = try NodeUsers.copy(in: directory)
         let isNew = knownChanges == nil || NodeUsers.isNew(directory, hasMap: hasMap)
         let userChanges = knownChanges ?? UserChanges()
         if cluster.nodes.count == 1, let knownChanges { try UsersVersion(in: directory).requireReached(by: knownChanges.version) }
-        let users: Users = userChanges.applied(to: filedUsers)
+        let users = userChanges.applied(to: filedUsers)
         let protections = Protections(directory: directory)
         if login != .mayBeOpen { try protections.checkUsers(files: filedUsers, users: users) }
         try protections.checkEncryption(cluster.encryption, users: users)
@@ -124,7 +124,7 @@ package final class RunningNode: Sendable {
     }
 
     package static func check(loopCount: Int) throws(ExitFailure) {
-        let range: ClosedRange<Int> = LoopPlacement.countRange
+        let range = LoopPlacement.countRange
         guard range.contains(loopCount) else {
             throw .usage("a node has \(range.lowerBound) to \(range.upperBound) event loops, not \(loopCount)")
         }

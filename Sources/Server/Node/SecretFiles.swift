@@ -12,7 +12,7 @@ import Foundation
 package enum SecretFiles {
     /// Restricts the files that an earlier release or a copy left readable in a node's directory. Returns the warnings.
     static func protectAll(in directory: String, socket: UnixSocket?) -> [String] {
-        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         let roots: [String] =
             [directory] + names.filter { $0.hasPrefix(NodeRecovery.formerPrefix) }.map { "\(directory)/\($0)" }
             + ReplicaPaths.setAside(in: directory)

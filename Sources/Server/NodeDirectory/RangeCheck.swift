@@ -63,7 +63,7 @@ package struct RangeCheck {
             if cluster.history.firstKey(of: receiver) != transfer.keys.lower { return otherRange(of: receiver, than: transfer.keys) }
         }
         guard let own = transfers.incoming else { return nil }
-        let firstKey: [UInt8] = cluster.history.firstKey(of: shard)
+        let firstKey = cluster.history.firstKey(of: shard)
         switch (own.isFirstRange, own.stage >= .handedOver) {
         case (true, true) where shard.source != nil:
             return

@@ -119,7 +119,7 @@ package final class Router: CommandService {
     package var waitingCommands: [WaitingCommand] {
         let inShards: [WaitingCommand] = cluster.shards.flatMap { shard in
             (keyRoutes.executorByShardID[shard.id]?.waitingCommands ?? []).map { wait in
-                var named: WaitingCommand = wait
+                var named = wait
                 named.shardName = shard.name
                 return named
             }
@@ -134,7 +134,7 @@ package final class Router: CommandService {
 
     /// Sends test reads to the named shards. `completion` gets the names of those whose keys could not be read within `timeout`.
     package func findUnreadableShards(shards names: Set<String>, within timeout: TimeSpan, completion: @escaping ([String]) -> Void) {
-        let shards: [ShardDescription] = cluster.shards.filter { names.contains($0.name) }
+        let shards = cluster.shards.filter { names.contains($0.name) }
         keyRoutes.findUnreadableShards(Set(shards.map(\.id)), within: timeout, clock) { ids in
             completion(shards.filter { ids.contains($0.id) }.map(\.name))
         }
@@ -224,7 +224,7 @@ package final class Router: CommandService {
 
     package func updateCachedLeaseCheck(of key: Key, _ checked: inout CachedLeaseCheck?) {
         guard let ordinal = keyToShardMap.ordinal(of: key) else { return checked = nil }
-        let lane: Int = keyRoutes.executorIndex(of: key, ownerOrdinal: ordinal)
+        let lane = keyRoutes.executorIndex(of: key, ownerOrdinal: ordinal)
         if checked?.routerExecutorIndex != lane {
             checked = CachedLeaseCheck(
                 routerExecutorIndex: lane, shardOrdinal: ordinal, readableTable: keyRangeExecutors[lane].tableForLeaseReads())
@@ -338,12 +338,12 @@ package final class Router: CommandService {
         completion: @escaping (ServiceReply) -> Void
     ) {
         if case .query(.script) = command { return completion(.outcome(ScriptRead.needsEntry)) }
-        let cluster: ClusterDescription = cluster
-        let executors: [any CommandExecutor] = keyRangeExecutors
+        let cluster = cluster
+        let executors = keyRangeExecutors
         if let wait = MultiShardBlockingWait(command, ordinals: ordinals) {
             return wait.execute(at: executors, clock: clock, completion: completion)
         }
-        let split: () -> FanOutCommand? = { FanOutCommand(command, keys: keys, ordinals: ordinals) }
+        let split = { FanOutCommand(command, keys: keys, ordinals: ordinals) }
         // Two kinds of read need no transaction, and are split by shard: `WATCH`, which need not begin at the same instant for all keys,
         // and a read after `READONLY`, which promises no consistency across shards.
         let isWatch: Bool = if case .query(.modifiedSlots) = command { true } else { false }
@@ -370,7 +370,7 @@ package final class Router: CommandService {
         }
         // During a merge, there is a moment when neither of this node's replicas of the two shards lists the moving keys. So a read from
         // the local replicas first waits until one of them serves those keys.
-        let shard: ShardID = cluster.shards[ordinal].id
+        let shard = cluster.shards[ordinal].id
         keyRoutes.locateKeysForLocalRead(mergingInto: ordinal) { [self] failure in
             guard failure == nil, let ordinal = cluster.shards.firstIndex(where: { $0.id == shard }) else {
                 return completion(failure ?? .keysElsewhere)
@@ -384,7 +384,7 @@ package final class Router: CommandService {
     private func executeKeyspaceCommand(
         _ command: Command, at ordinal: Int, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
-        let executor: any CommandExecutor = keyRangeExecutors[ordinal]
+        let executor = keyRangeExecutors[ordinal]
         executor.execute(command, isLocal: isLocal, connection: connection) { [shard = cluster.shards[ordinal]] reply in
             if case .outcome(.page(next: 1..., _)) = reply { return completion(reply) }
             guard case .outcome = reply, !reply.isDefiniteFailure else { return completion(reply) }
@@ -453,9 +453,9 @@ extension Router {
     /// can turn out empty because its keys have just moved away or expired. It is then added to `empty`, and another shard is picked.
     private func drawRandomKey(isLocal: Bool, in database: Database, empty: Set<ShardID> = [], completion: @escaping Completion) {
         countKeysPerShard(isLocal: isLocal, in: database, isExact: false, .nodeInternal, failure: completion) { [self] numbers in
-            let weights: [Int64] = zip(cluster.shards, numbers).map { empty.contains($0.id) ? 0 : $1 }
+            let weights = zip(cluster.shards, numbers).map { empty.contains($0.id) ? 0 : $1 }
             guard let ordinal = Self.weightedRandomIndex(from: weights, by: random()) else { return completion(.outcome(.value(nil))) }
-            let tried: Set<ShardID> = empty.union([cluster.shards[ordinal].id])
+            let tried = empty.union([cluster.shards[ordinal].id])
             keyRangeExecutors[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal) { [self] reply in
                 guard reply == .outcome(.value(nil)), tried.count < shardCount else { return completion(reply) }
                 drawRandomKey(isLocal: isLocal, in: database, empty: tried, completion: completion)

@@ -50,7 +50,7 @@ package struct ClusterDiagnosis {
     /// All findings, most severe first. `downSince` has the time at which each unreachable node stopped answering. Without it, every node
     /// without a status counts as down.
     package func findings(downSince: [String: String]?) -> [ClusterFinding] {
-        let silent: [ClusterFinding] = status.nodes.filter { $0.status == nil }.map { finding(ofSilent: $0, downSince) }
+        let silent = status.nodes.filter { $0.status == nil }.map { finding(ofSilent: $0, downSince) }
         return (silent + symptoms.map(finding) + others).worstFirst.causeFirst(lostMajority)
     }
 
@@ -81,34 +81,34 @@ package struct ClusterDiagnosis {
         let all: [(node: Int, replica: StatusDocument.Shard)] = row.nodes.enumerated().compactMap { index, node in
             node.status?.shards.first.flatMap { $0.hasReplica ? (index, $0) : nil }
         }
-        let histories: [[String]] = row.histories(of: name)
+        let histories = row.histories(of: name)
         guard histories.count < 2 else {
             hasTwoHistories = true
             return note(.twoHistories(nodes: histories))
         }
-        let leader: StatusDocument.Shard? = all.first { $0.replica.role == "leader" }?.replica
+        let leader = all.first { $0.replica.role == "leader" }?.replica
         // The replicas that answered may follow a leader that did not answer this request.
         let isLed: Bool =
             leader != nil
             || all.contains { node, replica in
                 row.nodes[node].status?.peers.contains { $0.node == replica.leader && $0.path != "down" && !row.answers($0.node) } ?? false
             }
-        let voters: [String] = all.map(\.replica).max { $0.configuration < $1.configuration }?.voters ?? row.newestShards.first?.nodes ?? []
+        let voters = all.map(\.replica).max { $0.configuration < $1.configuration }?.voters ?? row.newestShards.first?.nodes ?? []
         // A replica that checks its table comes back by itself.
-        let checking: [String] = row.nodes.filter { $0.status?.shards.first?.isCheckingTable == true }.map(\.name)
+        let checking = row.nodes.filter { $0.status?.shards.first?.isCheckingTable == true }.map(\.name)
         let absent: [String] = voters.filter {
             !checking.contains($0) && !["leader", "follower"].contains(row.replica(of: name, on: $0)?.role)
         }
-        let hung: [String] = voters.filter { !absent.contains($0) && row.replica(of: name, on: $0)?.isDiskHung == true }
-        let isStalled: Bool = all.contains { $0.replica.stall != nil }
+        let hung = voters.filter { !absent.contains($0) && row.replica(of: name, on: $0)?.isDiskHung == true }
+        let isStalled = all.contains { $0.replica.stall != nil }
         // Such a node already reports what to do about the damage. Recovering the majority would have nothing to recover from.
-        let hasOnlyStoppedVoters: Bool = !voters.isEmpty && voters.allSatisfy { row.replica(of: name, on: $0)?.stoppedByDamage != nil }
-        let isLost: Bool = !isLed && !hasOnlyStoppedVoters && !absent.isEmpty && absent.count * 2 >= voters.count
+        let hasOnlyStoppedVoters = !voters.isEmpty && voters.allSatisfy { row.replica(of: name, on: $0)?.stoppedByDamage != nil }
+        let isLost = !isLed && !hasOnlyStoppedVoters && !absent.isEmpty && absent.count * 2 >= voters.count
         if leader == nil, let waiting = all.first(where: { $0.replica.role == "unborn" }), !isLost || absent.count == voters.count {
-            let differs: Bool = all.contains { $0.replica.role == "unborn" && $0.replica.chosenUpTo != waiting.replica.chosenUpTo }
-            let strangers: [String] = voters.filter { row.replica(of: name, on: $0)?.role == "stranger" }
-            let isHalfLost: Bool = !strangers.isEmpty && strangers.count * 2 >= voters.count && row.nodes.allSatisfy { $0.status != nil }
-            let blocker: String? = all.lazy.compactMap(\.replica.bootstrapObstacle).first
+            let differs = all.contains { $0.replica.role == "unborn" && $0.replica.chosenUpTo != waiting.replica.chosenUpTo }
+            let strangers = voters.filter { row.replica(of: name, on: $0)?.role == "stranger" }
+            let isHalfLost = !strangers.isEmpty && strangers.count * 2 >= voters.count && row.nodes.allSatisfy { $0.status != nil }
+            let blocker = all.lazy.compactMap(\.replica.bootstrapObstacle).first
             if let reason = blocker ?? (isHalfLost ? NoticeText.lostFirstMembers(strangers) : nil) { return note(.cannotBegin(reason)) }
             note(differs ? .twoOrigins : .bootstrapping(awaited: waiting.replica.waitingFor))
         } else if isLost {
@@ -158,20 +158,20 @@ package struct ClusterDiagnosis {
 
     private var lostMajority: ClusterFinding? {
         guard !withoutMajority.isEmpty else { return nil }
-        let nodes: [ClusterStatus.Answer] = status.nodes.filter { missing.contains($0.name) }
-        let down: [String] = nodes.filter { $0.status == nil }.map(\.name)
-        let empty: [String] = nodes.filter { $0.status != nil }.map(\.name)
+        let nodes = status.nodes.filter { missing.contains($0.name) }
+        let down = nodes.filter { $0.status == nil }.map(\.name)
+        let empty = nodes.filter { $0.status != nil }.map(\.name)
         let causes: [String?] = [
             down.isEmpty ? nil : "\(NameList.text(down)) \(down.count == 1 ? "does" : "do") not answer",
             empty.isEmpty ? nil : "\(NameList.text(empty)) \(empty.count == 1 ? "has lost its" : "have lost their") replicas",
         ]
-        let count: Int = withoutMajority.count
-        let total: Int = status.shardNames.count
+        let count = withoutMajority.count
+        let total = status.shardNames.count
         let effect: String =
             count == 1
             ? "\(withoutMajority[0]) has no leader: its commands wait"
             : "\(count) of \(total) shards have no leader, and their commands wait: \(NameList.text(withoutMajority))"
-        let survivor: String = status.nodes.first { $0.status != nil && !missing.contains($0.name) }?.client ?? "HOST:PORT"
+        let survivor = status.nodes.first { $0.status != nil && !missing.contains($0.name) }?.client ?? "HOST:PORT"
         return ClusterFinding(
             weight: .failure, text: "\(causes.compactMap(\.self).joined(separator: ", and ")), so \(effect).",
             advice: "More than half of a shard's nodes have to run with their directories, and to reach each other. "
@@ -180,8 +180,8 @@ package struct ClusterDiagnosis {
     }
 
     private func finding(of symptom: Symptom) -> ClusterFinding {
-        let names: String = NameList.text(shards[symptom] ?? [])
-        let isOne: Bool = shards[symptom]?.count == 1
+        let names = NameList.text(shards[symptom] ?? [])
+        let isOne = shards[symptom]?.count == 1
         let (has, its, replica): (String, String, String) = isOne ? ("has", "its", "replica") : ("have", "their", "replicas")
         func verb(_ word: String) -> String { isOne ? word + (word == "do" ? "es" : "s") : word }
         func name(_ node: Int) -> String { Self.name(of: status.nodes[node]) }
@@ -331,8 +331,8 @@ package struct ClusterDiagnosis {
 
     private func keyCounts(of sides: [[String]]) -> String {
         sides.map { side in
-            let replicas: [StatusDocument.Shard] = status.nodes.filter { side.contains($0.name) }.flatMap { $0.status?.shards ?? [] }
-            let counts: [String: UInt64] = Dictionary(replicas.map { ($0.name, $0.keyCount ?? 0) }, uniquingKeysWith: max)
+            let replicas = status.nodes.filter { side.contains($0.name) }.flatMap { $0.status?.shards ?? [] }
+            let counts = Dictionary(replicas.map { ($0.name, $0.keyCount ?? 0) }, uniquingKeysWith: max)
             return "keys on \(NameList.text(side)): \(counts.values.reduce(0, &+))"
         }.joined(separator: "; ")
     }
@@ -342,17 +342,17 @@ package struct ClusterDiagnosis {
         let leaders: [StatusDocument.Shard] = status.nodes.flatMap { $0.status?.shards ?? [] }.filter {
             $0.role == "leader" && $0.undecided?.first?.ageSeconds ?? 0 >= 2
         }
-        let rest: [String] = leaders.dropFirst(Self.waitingShardsMax).map(\.name)
+        let rest = leaders.dropFirst(Self.waitingShardsMax).map(\.name)
         let more = ClusterFinding(
             weight: .failure, text: "Transactions wait in \(NameList.text(rest)) too.", advice: "decree status --json lists them.")
         return leaders.prefix(Self.waitingShardsMax).compactMap { shard in
             guard let all = shard.undecided, let oldest = all.first else { return nil }
             let awaited = Set<String>(all.flatMap { $0.waitingFor.isEmpty ? $0.participants : $0.waitingFor }).subtracting([shard.name]
             )
-            let names: String = awaited.sorted().joined(separator: ", ")
-            let count: Int = shard.undecidedCount ?? all.count
-            let keys: String = all.flatMap(\.keys).prefix(8).joined(separator: ", ")
-            let locks: String = keys.isEmpty ? "" : ", with locks on \(keys)"
+            let names = awaited.sorted().joined(separator: ", ")
+            let count = shard.undecidedCount ?? all.count
+            let keys = all.flatMap(\.keys).prefix(8).joined(separator: ", ")
+            let locks = keys.isEmpty ? "" : ", with locks on \(keys)"
             return ClusterFinding(
                 weight: .failure,
                 text:
@@ -367,8 +367,8 @@ package struct ClusterDiagnosis {
     private static func name(of node: ClusterStatus.Answer) -> String { "\(node.datacenter) (\(node.name))" }
 
     private func finding(ofSilent node: ClusterStatus.Answer, _ downSince: [String: String]?) -> ClusterFinding {
-        let name: String = Self.name(of: node)
-        let reason: String = node.error ?? "no answer"
+        let name = Self.name(of: node)
+        let reason = node.error ?? "no answer"
         guard downSince == nil || downSince?[node.name] != nil else {
             return ClusterFinding(
                 weight: .warning, text: "\(name) runs, but its page can't be read from here: \(reason).",
@@ -381,7 +381,7 @@ package struct ClusterDiagnosis {
 
     private func findings(of node: ClusterStatus.Answer) -> [ClusterFinding] {
         guard let document = node.status else { return [] }
-        var findings: [ClusterFinding] = document.certificate?.findings(of: node.name) ?? []
+        var findings = document.certificate?.findings(of: node.name) ?? []
         if document.shards.contains(where: { $0.hasRoom == false }) {
             findings.append(
                 ClusterFinding(
@@ -391,7 +391,7 @@ package struct ClusterDiagnosis {
         if let disk = ClusterFinding.slowDisk(of: Self.name(of: node), document) { findings.append(disk) }
         if let clients = ClusterFinding.manyClients(at: Self.name(of: node), document) { findings.append(clients) }
         for peer in document.peers where status.answers(peer.node) {
-            let way: String = status.text(peer)
+            let way = status.text(peer)
             guard way.contains(", no ") || peer.path == "down" else { continue }
             findings.append(
                 ClusterFinding(

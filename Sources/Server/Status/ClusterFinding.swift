@@ -31,9 +31,9 @@ extension ClusterFinding {
 
     /// Nil unless the node's disk is slow, or hangs.
     static func slowDisk(of node: String, _ status: StatusDocument) -> ClusterFinding? {
-        let replicas: [StatusDocument.Shard] = (status.shards + [status.map?.replica].compactMap(\.self)).filter(\.hasSlowDisk)
-        let hang: Int? = replicas.filter(\.isDiskHung).compactMap(\.unsyncedMilliseconds).max()
-        let slowness: String? = replicas.compactMap(\.slowSyncMilliseconds).max().map { "is slow: a sync takes \($0) ms" }
+        let replicas = (status.shards + [status.map?.replica].compactMap(\.self)).filter(\.hasSlowDisk)
+        let hang = replicas.filter(\.isDiskHung).compactMap(\.unsyncedMilliseconds).max()
+        let slowness = replicas.compactMap(\.slowSyncMilliseconds).max().map { "is slow: a sync takes \($0) ms" }
         guard let state = hang.map({ "hangs: it has not completed a sync for \($0 / 1000) s" }) ?? slowness else { return nil }
         return ClusterFinding(
             weight: .warning, text: "The disk of \(node) \(state).",

@@ -55,8 +55,8 @@ extension ClusterStatus {
 
     /// The advice for a node that lost replicas. The leaders do the replacing, so the node's own `replace` setting does not matter.
     func replacementAdvice(for node: Answer) -> String {
-        let command: String = "decree replace --endpoint \(node.via ?? node.client) --node \(node.name)"
-        let others: [StatusDocument] = nodes.filter { $0.name != node.name }.compactMap(\.status)
+        let command = "decree replace --endpoint \(node.via ?? node.client) --node \(node.name)"
+        let others = nodes.filter { $0.name != node.name }.compactMap(\.status)
         // The leaders replace only empty replicas automatically.
         let replicas = (node.status?.shards ?? []) + [node.status?.map?.replica].compactMap(\.self)
         let hasData = replicas.contains { $0.role == ShardReport.Role.notMember.rawValue && $0.chosenUpTo > 0 }
@@ -71,8 +71,8 @@ extension ClusterStatus {
         if let difference = map.difference {
             return .init(weight: .warning, text: "\(node.name) does not run as the map says.", advice: "The reason: \(difference).")
         }
-        let leader: StatusDocument.Shard? = nodes.compactMap { $0.status?.map?.replica }.first { $0.role == "leader" }
-        let isNew: Bool = map.replica.flatMap { leader?.hasLostMember(on: node.name, to: $0) } ?? false
+        let leader = nodes.compactMap { $0.status?.map?.replica }.first { $0.role == "leader" }
+        let isNew = map.replica.flatMap { leader?.hasLostMember(on: node.name, to: $0) } ?? false
         if isNew || map.replica?.role == ShardReport.Role.notMember.rawValue, mapVoters.contains(node.name) {
             return .init(
                 weight: .warning, text: "\(node.name) has lost its replica of the map.",

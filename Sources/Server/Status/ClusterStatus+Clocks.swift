@@ -15,9 +15,9 @@ extension ClusterStatus {
     }
 
     var clockFindings: [ClusterFinding] {
-        let ahead: [String: Int64] = clockLeads.filter { $0.value > ClockReset.toleratedMilliseconds }
+        let ahead = clockLeads.filter { $0.value > ClockReset.toleratedMilliseconds }
         guard let lead = ahead.values.max() else { return [] }
-        let text: String = "The time of \(NameList.text(ahead.keys.sorted())) is \(Self.effect(ofClockLead: lead))."
+        let text = "The time of \(NameList.text(ahead.keys.sorted())) is \(Self.effect(ofClockLead: lead))."
         return [ClusterFinding(weight: .warning, text: text, advice: Self.clockAdvice + ".")]
     }
 
@@ -28,9 +28,9 @@ extension ClusterStatus {
     /// Why two shards must not be merged yet, or nil if they may. The merged shard would keep the later time, so the other shard's keys
     /// would expire early.
     package func clockObjection(toMerging source: String, into target: String) -> String? {
-        let leads: [String: Int64] = clockLeads
-        let first: Int64 = max(leads[source] ?? 0, 0)
-        let second: Int64 = max(leads[target] ?? 0, 0)
+        let leads = clockLeads
+        let first = max(leads[source] ?? 0, 0)
+        let second = max(leads[target] ?? 0, 0)
         guard abs(first - second) > ClockReset.toleratedMilliseconds else { return nil }
         return "waits: the time of \(first > second ? source : target) is ahead, so keys would expire early. \(Self.clockAdvice)"
     }

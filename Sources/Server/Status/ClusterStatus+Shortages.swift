@@ -7,8 +7,8 @@ extension ClusterStatus {
     package func shortages(of shards: [String]) -> [String] {
         let names = Set<String>(shards)
         return nodes.compactMap { node in
-            let short: [StatusDocument.Shard] = node.status?.shards.filter { $0.snapshotLacks != nil && names.contains($0.name) } ?? []
-            let lacks: [StatusDocument.Shortage] = short.compactMap(\.snapshotLacks)
+            let short = node.status?.shards.filter { $0.snapshotLacks != nil && names.contains($0.name) } ?? []
+            let lacks = short.compactMap(\.snapshotLacks)
             guard let bytes = lacks.map(\.bytes).max(), let inodes = lacks.map(\.inodes).max() else { return nil }
             return "\(node.name) needs \(DiskShortage(missingBytes: bytes, missingInodes: inodes)) on its disk to "
                 + "\(short.allSatisfy { $0.fetching != nil } ? "receive" : "make") a snapshot of \(NameList.text(short.map(\.name)))"
@@ -16,7 +16,7 @@ extension ClusterStatus {
     }
 
     var shortageFindings: [ClusterFinding] {
-        let all: ClusterStatus = withMap
+        let all = withMap
         return all.shortages(of: all.shardNames).map {
             ClusterFinding(
                 weight: .warning, text: $0 + ".",

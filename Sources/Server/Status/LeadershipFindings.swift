@@ -39,10 +39,10 @@ struct LeadershipFindings {
 
     private var longTimeouts: ClusterFinding? {
         guard let factor = replicas.compactMap(\.shard.timeoutFactor).max() else { return nil }
-        let nodes: [String] = Set(replicas.filter { $0.shard.timeoutFactor != nil }.map(\.node)).sorted()
+        let nodes = Set(replicas.filter { $0.shard.timeoutFactor != nil }.map(\.node)).sorted()
         // An overloaded leader that could not hand over stays leader, although a healthy node would serve its clients better.
-        let hasLateLeader: Bool = replicas.contains { $0.shard.role == "leader" && $0.shard.timeoutFactor ?? 1 >= Self.starvingFactor }
-        let isStarving: Bool = hasLateLeader && Set(replicas.map(\.node)).count > 2 * nodes.count
+        let hasLateLeader = replicas.contains { $0.shard.role == "leader" && $0.shard.timeoutFactor ?? 1 >= Self.starvingFactor }
+        let isStarving = hasLateLeader && Set(replicas.map(\.node)).count > 2 * nodes.count
         return ClusterFinding(
             weight: isStarving ? .warning : .passing,
             text: "Work was late on \(NameList.text(nodes)), so a failover takes up to \(factor) election timeouts.",

@@ -14,7 +14,7 @@ package enum Checksum {
     /// Processes all whole 8-byte words. Returns the new state, and the leftover bytes.
     package static func words(of bytes: UnsafeRawBufferPointer, _ state: UInt64) -> (state: UInt64, tail: UInt64) {
         var state = state
-        let wordCount: Int = bytes.count >> 3
+        let wordCount = bytes.count >> 3
         func word(at offset: Int) -> UInt64 { UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) }
         for index in 0..<wordCount { state = fold(state ^ word(at: index &* 8), second) }
         let tail: UInt64 =

@@ -4,7 +4,7 @@ package enum HashSlot {
 
     /// The CRC-16 (XMODEM) of the key, or of its hash tag.
     package static func of(_ key: [UInt8]) -> Int {
-        var hashed: ArraySlice<UInt8> = key[...]
+        var hashed = key[...]
         if let open = key.firstIndex(of: UInt8(ascii: "{")), let close = key[open...].firstIndex(of: UInt8(ascii: "}")), close > open + 1 {
             hashed = key[open + 1..<close]
         }

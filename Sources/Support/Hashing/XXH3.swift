@@ -36,9 +36,9 @@ package enum XXH3 {
     }
 
     private static func upTo3(_ input: Buffer, _ secret: Buffer) -> UInt64 {
-        var state: UInt64 = secret.word(at: 56) ^ secret.word(at: 64)
+        var state = secret.word(at: 56) ^ secret.word(at: 64)
         if let first = input.first, let last = input.last {
-            let bytes: [UInt8] = [input[input.count / 2], first, UInt8(input.count), last]
+            let bytes = [input[input.count / 2], first, UInt8(input.count), last]
             state = bytes.reduce(0) { $0 << 8 | UInt64($1) }
             state ^= secret.halfWord(at: 0) ^ secret.halfWord(at: 4)
         }
@@ -49,7 +49,7 @@ package enum XXH3 {
 
     private static func upTo8(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         let factor: UInt64 = 0x9FB2_1C65_1E98_DF25
-        var state: UInt64 = input.halfWord(at: 0) << 32 | input.halfWord(at: input.count - 4)
+        var state = input.halfWord(at: 0) << 32 | input.halfWord(at: input.count - 4)
         state ^= secret.word(at: 8) ^ secret.word(at: 16)
         state ^= state.rotatedLeft(by: 49) ^ state.rotatedLeft(by: 24)
         state &*= factor
@@ -58,14 +58,14 @@ package enum XXH3 {
     }
 
     private static func upTo16(_ input: Buffer, _ secret: Buffer) -> UInt64 {
-        let low: UInt64 = input.word(at: 0) ^ secret.word(at: 24) ^ secret.word(at: 32)
-        let high: UInt64 = input.word(at: input.count - 8) ^ secret.word(at: 40) ^ secret.word(at: 48)
+        let low = input.word(at: 0) ^ secret.word(at: 24) ^ secret.word(at: 32)
+        let high = input.word(at: input.count - 8) ^ secret.word(at: 40) ^ secret.word(at: 48)
         return avalanche(UInt64(input.count) &+ low.byteSwapped &+ high &+ fold(low, high))
     }
 
     private static func upTo240(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         func mix(_ offset: Int, _ secretOffset: Int) -> UInt64 {
-            let low: UInt64 = input.word(at: offset) ^ secret.word(at: secretOffset)
+            let low = input.word(at: offset) ^ secret.word(at: secretOffset)
             return fold(low, input.word(at: offset + 8) ^ secret.word(at: secretOffset + 8))
         }
         var state = UInt64(input.count) &* primes[0]
@@ -85,11 +85,11 @@ package enum XXH3 {
 
     /// A stripe has 64 bytes. The lanes are scrambled after every 16 stripes, and the last stripe may overlap the one before it.
     private static func inStripes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
-        var lanes: [UInt64] = [shortPrimes[2], primes[0], primes[1], primes[2], primes[3], shortPrimes[1], primes[4], shortPrimes[0]]
+        var lanes = [shortPrimes[2], primes[0], primes[1], primes[2], primes[3], shortPrimes[1], primes[4], shortPrimes[0]]
         func accumulate(_ offset: Int, _ secretOffset: Int) {
             for lane in 0..<8 {
-                let word: UInt64 = input.word(at: offset + 8 * lane)
-                let keyed: UInt64 = word ^ secret.word(at: secretOffset + 8 * lane)
+                let word = input.word(at: offset + 8 * lane)
+                let keyed = word ^ secret.word(at: secretOffset + 8 * lane)
                 lanes[lane ^ 1] &+= word
                 lanes[lane] &+= (keyed & 0xFFFF_FFFF) &* (keyed >> 32)
             }

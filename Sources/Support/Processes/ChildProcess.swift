@@ -56,8 +56,8 @@ package final class ChildProcess: Sendable {
 /// Finds other programs, which may not be installed.
 package enum Program {
     package static func path(of name: String) -> String? {
-        let folders: [String] = (ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin").components(separatedBy: ":")
-        let paths: [String] = name.contains("/") ? [name] : (folders + ["/usr/sbin", "/sbin"]).map { $0 + "/" + name }
+        let folders = (ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin").components(separatedBy: ":")
+        let paths = name.contains("/") ? [name] : (folders + ["/usr/sbin", "/sbin"]).map { $0 + "/" + name }
         return paths.first { FileManager.default.isExecutableFile(atPath: $0) }
     }
 }

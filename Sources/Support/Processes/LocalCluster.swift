@@ -19,7 +19,7 @@ package final class LocalCluster<Node: Hashable & Sendable>: Sendable {
 
     /// Sends SIGTERM, and kills the nodes that still run after `seconds`.
     package func stop(_ nodes: some Collection<Node>, seconds: Double) {
-        let stopping: [ChildProcess] = nodes.compactMap { processes[$0] }
+        let stopping = nodes.compactMap { processes[$0] }
         for process in stopping { process.signal(SIGTERM) }
         _ = Deadline(seconds).wait(pollMilliseconds: 2) { stopping.allSatisfy { $0.poll() != nil } }
         kill(nodes)
@@ -27,7 +27,7 @@ package final class LocalCluster<Node: Hashable & Sendable>: Sendable {
 
     /// Sends SIGKILL to all the nodes, and then waits until they are gone.
     package func kill(_ nodes: some Sequence<Node>) {
-        let killed: [ChildProcess] = nodes.compactMap { processes[$0] }
+        let killed = nodes.compactMap { processes[$0] }
         for process in killed { process.signal(SIGKILL) }
         for process in killed { process.killAndWait() }
     }

@@ -41,7 +41,7 @@ package enum Spawning {
         sigfillset(&signals)
         sigdelset(&signals, SIGHUP)
         posix_spawnattr_setsigdefault(&attributes, &signals)
-        let group: Int32 = input == nil ? 0 : POSIX_SPAWN_SETPGROUP
+        let group = input == nil ? 0 : POSIX_SPAWN_SETPGROUP
         posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | group))
         var arguments = words.map { strdup($0) } + [nil]
         defer { for argument in arguments { free(argument) } }

@@ -29,7 +29,7 @@ package struct WatchedSignals {
     }
 
     private static func post(_ number: Int32) {
-        let interruptedError: Int32 = errno
+        let interruptedError = errno
         var byte = UInt8(truncatingIfNeeded: number)
         _ = send(descriptor ?? -1, &byte, 1, Int32(MSG_DONTWAIT))
         errno = interruptedError
@@ -38,12 +38,12 @@ package struct WatchedSignals {
     private static func startReader() -> Int32? {
         var ends: [Int32] = [-1, -1]
         guard socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else { return nil }
-        let input: Int32 = ends[0]
+        let input = ends[0]
         Thread.detachNewThread {
             var byte: UInt8 = 0
             while read(input, &byte, 1) == 1 {
                 let number = Int32(byte)
-                let handler: Handler? = handlers.withLock { $0[number] }
+                let handler = handlers.withLock { $0[number] }
                 handler?(number)
             }
         }

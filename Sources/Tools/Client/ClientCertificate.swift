@@ -12,7 +12,7 @@ package struct ClientCertificate: Hashable, Sendable {
     package init(path: String, keyPath: String?, hasKeyOption: Bool = true) throws(ExitFailure) {
         let beside = (path as NSString).deletingPathExtension + ".key"
         let keyFile = keyPath ?? (FileManager.default.fileExists(atPath: beside) ? beside : path)
-        let advice: String? = hasKeyOption ? nil : "put the certificate's key into \(beside)"
+        let advice = hasKeyOption ? nil : "put the certificate's key into \(beside)"
         let certificateBytes = try Self.read(path)
         let keyBytes = try Self.read(keyFile)
         guard let chain = try? NIOSSLCertificate.fromPEMBytes(certificateBytes), !chain.isEmpty else {

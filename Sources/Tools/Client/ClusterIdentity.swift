@@ -12,7 +12,7 @@ package struct ClusterIdentity {
     package init(_ status: ClusterStatus) { self.init(status.cluster, status.nodes.compactMap(\.status)) }
 
     private init(_ name: String, _ nodes: [StatusDocument]) {
-        let groups: [StatusDocument.Shard] = nodes.flatMap(\.shards) + nodes.compactMap { $0.map?.replica }
+        let groups = nodes.flatMap(\.shards) + nodes.compactMap { $0.map?.replica }
         self.name = name
         geneses = Dictionary(groups.compactMap { group in group.genesis.map { (group.name, $0) } }) { $1 }
     }
@@ -41,7 +41,7 @@ extension StatusDocument {
 extension ClusterStatus {
     /// The status with replies from the wrong cluster or node turned into errors.
     package var withoutOtherNodes: ClusterStatus {
-        var checked: ClusterStatus = self
+        var checked = self
         for (index, answer) in nodes.enumerated() {
             guard let found = answer.status, found.cluster != cluster || found.node != answer.name else { continue }
             checked.nodes[index].status = nil

@@ -22,12 +22,12 @@ extension ClusterStatus {
             onFailure(error)
             throw .unavailable("\(error)" + (error.isAnswer ? "" : "; name another node with --endpoint HOST:PORT"))
         }
-        let entry: RouteTable.Entry? = access.routes.entry
+        let entry = access.routes.entry
         // Prefer the advertised address if it leads to the same node, since the endpoint may be a load balancer. Never show one address for
         // two nodes.
-        let showsEndpoint: Bool = entry?.advertised != .sameNode && !first.nodes.contains { $0.client == address.description }
+        let showsEndpoint = entry?.advertised != .sameNode && !first.nodes.contains { $0.client == address.description }
         let answers: [Answer] = concurrently(first.nodes) { member in
-            let client: String = showsEndpoint && member.name == entry?.status.node ? address.description : member.client
+            let client = showsEndpoint && member.name == entry?.status.node ? address.description : member.client
             guard member.name == first.node else { return answer(of: member.name, in: member.datacenter, at: client, access) }
             var own = Answer(name: member.name, datacenter: member.datacenter, client: client, Result<_, QueryError>.success(first))
             if entry?.advertised != .sameNode, client != address.description { own.via = address.description }
@@ -37,7 +37,7 @@ extension ClusterStatus {
     }
 
     package static func gather(configurationPath: String, _ access: NodeAccess) throws(ExitFailure) -> ClusterStatus {
-        let status: ClusterStatus = gather(try ClusterFile.cluster(at: configurationPath), access).withoutOtherNodes
+        let status = gather(try ClusterFile.cluster(at: configurationPath), access).withoutOtherNodes
         guard status.nodes.allSatisfy({ $0.status == nil }) else { return status }
         throw .unavailable("no node of \(configurationPath) answers: \(status.nodes.first?.error ?? "")")
     }
@@ -88,10 +88,10 @@ extension ClusterStatus {
     }
 
     private static func answer(of name: String, in datacenter: String, at client: String, _ access: NodeAccess) -> Answer {
-        var isRelayed: Bool = false
+        var isRelayed = false
         let result = Result<StatusDocument, QueryError> { () throws(QueryError) -> StatusDocument in
             let target = RouteTable.Target(name: name, address: try Address(client: client))
-            let status: StatusDocument = try NodeRoutes(access: access).status(of: target)
+            let status = try NodeRoutes(access: access).status(of: target)
             isRelayed = access.routes.way(to: target) == .throughEndpoint
             return status
         }
@@ -107,7 +107,7 @@ extension ClusterStatus {
         for (index, node) in nodes.enumerated() {
             group.enter()
             Thread.detachNewThread {
-                let answer: Answer = ask(node)
+                let answer = ask(node)
                 answers.withLock { $0[index] = answer }
                 group.leave()
             }

@@ -7,7 +7,7 @@ extension Deadline {
     package func require(pollMilliseconds: UInt32 = 100, isEager: Bool = false, no blocker: () throws(ExitFailure) -> String?)
         throws(ExitFailure)
     {
-        var milliseconds: UInt32 = isEager ? 10 : pollMilliseconds
+        var milliseconds = isEager ? 10 : pollMilliseconds
         while let last = try blocker() {
             guard pause(milliseconds: milliseconds) else { throw .unavailable(last) }
             milliseconds = min(milliseconds + 5, pollMilliseconds)

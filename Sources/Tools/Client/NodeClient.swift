@@ -85,7 +85,7 @@ package final class NodeClient: Sendable {
         isLoginDue.withLock { $0 = true }
         guard let tls = try Self.context(of: access, comparesHosts: false) else { return }
         let added: EventLoopFuture<Void> = stream.channel.eventLoop.submit { [stream] in
-            let handler: any ChannelHandler = try tls.authority.handler(tls.context, relayedTo: node)
+            let handler = try tls.authority.handler(tls.context, relayedTo: node)
             try stream.channel.pipeline.syncOperations.addHandler(handler, position: .before(stream.inbox))
         }
         do { try added.wait() } catch { throw failure(.closed) }
@@ -182,7 +182,7 @@ package final class NodeClient: Sendable {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     if let context {
-                        let name: String? = address.hostName ?? context.serverName
+                        let name = address.hostName ?? context.serverName
                         try channel.pipeline.syncOperations.addHandler(try context.authority.handler(context.context, serverName: name))
                     }
                     try channel.pipeline.syncOperations.addHandler(handler)
@@ -228,8 +228,8 @@ package final class NodeClient: Sendable {
         case _ where "\(error)".contains("WRONG_VERSION_NUMBER"):
             return "no encrypted connection: it answers without TLS; check the port, or leave --tls out"
         case is NIOSSLError, is BoringSSLError:
-            let code: Substring? = "\(error)".firstMatch(of: /OPENSSL_internal:(\w+)/)?.1
-            let cause: String = code?.lowercased().replacing("_", with: " ") ?? "it has closed the connection"
+            let code = "\(error)".firstMatch(of: /OPENSSL_internal:(\w+)/)?.1
+            let cause = code?.lowercased().replacing("_", with: " ") ?? "it has closed the connection"
             return "no encrypted connection (\(cause)): does the node use TLS 1.2 or 1.3 at this port?"
         default: return "\(error)"
         }

@@ -28,7 +28,7 @@ package struct NodeRoutes: Sendable {
 
     /// Returns the status of the node that now answers at the endpoint. From then on, all nodes can be reached through the endpoint.
     func enter(at endpoint: Address) throws(QueryError) -> StatusDocument {
-        let status: StatusDocument = try NodeClient(endpoint, access).status(seconds: endpointSeconds)
+        let status = try NodeClient(endpoint, access).status(seconds: endpointSeconds)
         let identity = ClusterIdentity(status)
         if let known = table.entry, known.identity.fits(identity), status.nodes.contains(where: { $0.name == known.status.node }) {
             note(status)
@@ -44,7 +44,7 @@ package struct NodeRoutes: Sendable {
     package func status(of target: Target) throws(QueryError) -> StatusDocument {
         if let kept = table.takeConnection(to: target) {
             do throws(QueryError) {
-                let status: StatusDocument = try kept.status(seconds: table.way(to: target) == .direct ? seconds : endpointSeconds)
+                let status = try kept.status(seconds: table.way(to: target) == .direct ? seconds : endpointSeconds)
                 table.keep(kept, to: target)
                 note(status)
                 return status
@@ -52,7 +52,7 @@ package struct NodeRoutes: Sendable {
                 guard error.kind != .silence else { throw error }
             }
         }
-        let connection: Connection = try connect(to: target)
+        let connection = try connect(to: target)
         if fits(connection.status, target) { table.keep(connection.client, to: target) }
         return connection.status
     }
@@ -62,12 +62,12 @@ package struct NodeRoutes: Sendable {
         if let kept = table.takeConnection(to: target) {
             client = kept
         } else {
-            let connection: Connection = try connect(to: target)
+            let connection = try connect(to: target)
             guard fits(connection.status, target) else { throw Self.mismatch(connection.status, at: target.address) }
             client = connection.client
         }
         do throws(QueryError) {
-            let reply: Reply = try client.ask(words, timeoutSeconds: seconds)
+            let reply = try client.ask(words, timeoutSeconds: seconds)
             table.keep(client, to: target)
             return reply
         } catch {
@@ -80,7 +80,7 @@ package struct NodeRoutes: Sendable {
     package func connect(to target: Target) throws(QueryError) -> Connection {
         let connection: Connection
         if let entry = table.entry {
-            let way: RouteTable.Way = table.way(to: target) ?? (entry.advertised == .sameNode ? .direct : .throughEndpoint)
+            let way = table.way(to: target) ?? (entry.advertised == .sameNode ? .direct : .throughEndpoint)
             connection = if way == .direct { try directFirst(target, entry) } else { try endpointFirst(target, entry) }
         } else {
             connection = try direct(target)
@@ -136,7 +136,7 @@ package struct NodeRoutes: Sendable {
 
     private func throughEndpoint(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
         let client = try NodeClient(entry.endpoint, access, replyBytesMax: replyBytesMax)
-        let first: StatusDocument = try client.status(seconds: endpointSeconds)
+        let first = try client.status(seconds: endpointSeconds)
         guard entry.identity.fits(ClusterIdentity(first)) else { throw Self.mismatch(first, at: entry.endpoint) }
         guard first.node != target.name else { return Connection(client: client, status: first, way: .throughEndpoint) }
         guard first.supportedFeatureLevel ?? 0 >= FeatureLevel.v4.rawValue else {
@@ -150,7 +150,7 @@ package struct NodeRoutes: Sendable {
             let reason: String =
                 error.isAnswer
                 ? String(error.reason.trimmingPrefix("UNAVAILABLE ")) : error.reason.replacing("\(entry.endpoint)", with: target.name)
-            let isUnreachable: Bool = error.code == .unavailable || error.kind == .silence
+            let isUnreachable = error.code == .unavailable || error.kind == .silence
             throw QueryError("through \(first.node): \(reason)", isUnreachable ? .behindRelay : .disconnected)
         }
     }

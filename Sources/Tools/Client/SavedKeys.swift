@@ -30,7 +30,7 @@ package struct KeyFilter {
     /// A filter for keys that are spelled like a pattern but do not match it, such as `cart[1]`. If one exists, the user probably meant it.
     /// Nil if there can be none.
     package var keysMistakenForPatterns: KeyFilter? {
-        let unmatched: [Bytes] = patterns.filter { !matches(name: $0) }
+        let unmatched = patterns.filter { !matches(name: $0) }
         return unmatched.isEmpty ? nil : KeyFilter(patterns: [], names: unmatched, database: database)
     }
 

@@ -22,7 +22,7 @@ package struct ToolKeys {
     package static func isDraft(_ key: Key) -> Bool { has(draftLabel, key) }
 
     private static func has(_ label: String, _ key: Key) -> Bool {
-        let name: Bytes = Database.name(of: key)
+        let name = Database.name(of: key)
         return name.dropLast(digitCount).suffix(label.utf8.count).elementsEqual(label.utf8)
             && name.suffix(digitCount).allSatisfy("0123456789abcdef".utf8.contains)
     }

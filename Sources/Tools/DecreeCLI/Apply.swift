@@ -36,7 +36,7 @@ struct Apply: ParsableCommand {
         var change = try ClusterChange(
             configurationPath: config, access: login.access(endpoint: endpoint ?? Variable.endpoint.text ?? ""), epoch: epoch,
             waitSeconds: wait)
-        let hasWork: Bool = try change.showPlan()
+        let hasWork = try change.showPlan()
         guard !plan else { return }
         if hasWork { try change.run() } else { try change.deleteRemovedShards() }
     }

@@ -49,7 +49,7 @@ struct Balance: ParsableCommand {
 
     func run() throws {
         try log.use()
-        let access: NodeAccess = try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? "")
+        let access = try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? "")
         var balance = BalanceRun(path: config, splitting: split, draining: drain, access: access)
         if let every { try balance.apply(everySeconds: every, waitSeconds: wait) }
         if apply { try balance.apply(waitSeconds: wait) } else { try balance.advise() }

@@ -56,7 +56,7 @@ struct BenchRun: ParsableCommand {
     private func measure(_ settings: LoadSettings) throws -> (LoadOutcome, interruption: Int32?) {
         try Server.check(settings.endpoints)
         if fill {
-            let seconds: Double = try settings.filling().runFill(say: printProgress).result.seconds
+            let seconds = try settings.filling().runFill(say: printProgress).result.seconds
             printProgress("filled \(counted(settings.keys.count, "key")) in \(Text.seconds(seconds))")
         }
         let control = LoadControl()

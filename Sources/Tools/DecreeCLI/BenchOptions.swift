@@ -105,7 +105,7 @@ struct ReportOptions: ParsableArguments {
     func savingProgress<Value>(of measure: (_ save: @escaping (FindingReport) -> Void) throws -> Value) throws -> Value {
         var latest: FindingReport?
         func save(because reason: String) {
-            let report: FindingReport = (latest ?? .empty).unfinished(because: reason)
+            let report = (latest ?? .empty).unfinished(because: reason)
             // The benchmark goes on, since it still prints its figures.
             do { try write(json: report.json, html: report.html) } catch { printProgress("\(error)") }
         }

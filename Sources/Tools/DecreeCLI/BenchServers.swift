@@ -95,8 +95,8 @@ struct TestbedOptions: ParsableArguments {
             try output.check()
             // Decree's servers run as processes of this same program.
             let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path
-            let delay: SyncDelay? = try SyncDelay(microseconds: syncDelay)
-            let folder: String = URL(fileURLWithPath: directory).path
+            let delay = try SyncDelay(microseconds: syncDelay)
+            let folder = URL(fileURLWithPath: directory).path
             let report: FindingReport = try output.savingProgress { save in
                 try Testbed(program: program, directory: folder, syncDelay: delay, say: printProgress, save: save).run(benchmark)
             }

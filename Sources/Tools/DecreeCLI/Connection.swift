@@ -36,8 +36,8 @@ struct Login: ParsableArguments {
     }
 
     func access(endpoint: String) throws(ExitFailure) -> NodeAccess {
-        let user: String? = user ?? Variable.user.text
-        let password: String? = try Secret.inEnvironment(Secret.passwordVariable)
+        let user = user ?? Variable.user.text
+        let password = try Secret.inEnvironment(Secret.passwordVariable)
         return try encryption.access(endpoint: endpoint, user: user, password: password ?? (user == nil ? nil : ""))
     }
 }

@@ -21,7 +21,7 @@ struct Demo: AsyncParsableCommand {
     @OptionGroup var log: LogOptions
 
     private static func milliseconds(_ text: String) throws -> Int {
-        let number: Int = try OptionValue.time(text, in: .milliseconds, defaultUnit: .milliseconds)
+        let number = try OptionValue.time(text, in: .milliseconds, defaultUnit: .milliseconds)
         guard DemoCluster.distanceRange.contains(number) else {
             throw ValidationError("write a round trip from 0ms to \(DemoCluster.distanceRange.upperBound)ms, such as 30ms")
         }

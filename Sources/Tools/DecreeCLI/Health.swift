@@ -14,7 +14,7 @@ struct Health: ParsableCommand {
     var container: Bool = false
 
     func run() throws {
-        var options: NodeOptions = node
+        var options = node
         if container, let arguments = Self.argumentsOfProcessOne {
             guard arguments.first == "serve" else { return printNow("this container runs no node") }
             options = (try? Serve.parse(Array(arguments.dropFirst())))?.node ?? node
@@ -29,9 +29,9 @@ struct Health: ParsableCommand {
     /// program, such as a script.
     private static var argumentsOfProcessOne: [String]? {
         guard let bytes = try? FileHandle(forReadingAtPath: "/proc/1/cmdline")?.read(upToCount: 1 << 16) else { return nil }
-        let words: [String] = String(decoding: bytes, as: UTF8.self).split(separator: "\0").map { String($0) }
-        let commands: [String] = Decree.configuration.subcommands.map { $0._commandName }
-        let start: Int? = words.indices.dropFirst().first { words[$0 - 1].hasSuffix("decree") && commands.contains(words[$0]) }
+        let words = String(decoding: bytes, as: UTF8.self).split(separator: "\0").map { String($0) }
+        let commands = Decree.configuration.subcommands.map { $0._commandName }
+        let start = words.indices.dropFirst().first { words[$0 - 1].hasSuffix("decree") && commands.contains(words[$0]) }
         return start.map { Array(words[$0...]) }
     }
 }

@@ -10,7 +10,7 @@ struct LogOptions: ParsableArguments {
     /// Sets the log format for the rest of the process, and returns it.
     @discardableResult
     func use() throws(ExitFailure) -> LogSettings.Form {
-        let form: LogSettings.Form = try Variable.logFormat.value(unless: logFormat) ?? .text
+        let form = try Variable.logFormat.value(unless: logFormat) ?? .text
         LogLine.use(form, node: nil)
         return form
     }

@@ -17,7 +17,7 @@ enum OptionValue {
 
     /// Parses a time that must have a unit, and returns its seconds. There is no default unit, since `--keep 7` may be meant as days.
     static func period(_ text: String) throws -> Int {
-        let count: Int = try time(text, in: .seconds, defaultUnit: nil)
+        let count = try time(text, in: .seconds, defaultUnit: nil)
         guard count > 0 else { throw ValidationError("write at least 1s") }
         return count
     }

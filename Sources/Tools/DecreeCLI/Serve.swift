@@ -38,10 +38,10 @@ struct Serve: AsyncParsableCommand {
 
     func run() async throws {
         let logSettings = LogSettings(form: try log.use(), level: try Variable.logLevel.value(unless: logLevel) ?? .notice)
-        let loopCount: Int? = try Variable.eventLoops.value(unless: eventLoops)
+        let loopCount = try Variable.eventLoops.value(unless: eventLoops)
         if let loopCount { try RunningNode.check(loopCount: loopCount) }
         guard node.directory != "" else { throw ExitFailure.usage("--data is empty: name the node's directory") }
-        let local: LocalNode = node.local
+        let local = node.local
         if isSingle {
             single.exportPassword()
             try SingleNode(local, try single.settings()).prepare()

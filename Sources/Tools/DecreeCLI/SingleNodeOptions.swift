@@ -63,7 +63,7 @@ struct SingleNodeOptions: ParsableArguments {
     private func login() throws(ExitFailure) -> SingleNodeSettings.Login? {
         if noPassword { return .open }
         if password != nil { return .password }
-        let isOpen: Bool = try Variable.noPassword.isOn()
+        let isOpen = try Variable.noPassword.isOn()
         guard try Secret.inEnvironment(Secret.passwordVariable) != nil else { return isOpen ? .open : nil }
         guard !isOpen else { throw .usage("DECREE_NO_PASSWORD does not go with a password: unset one of the two") }
         return .password

@@ -61,8 +61,8 @@ struct UndoCommand: ParsableCommand {
                 return .names(try names.map(Self.name))
             }
             guard let since else { throw ValidationError("choose commands: by their names in decree history, or with --since") }
-            let first: UInt64 = try OptionValue.instant(since, of: "--since")
-            let last: UInt64 = try until.map { try OptionValue.instant($0, of: "--until") } ?? .max
+            let first = try OptionValue.instant(since, of: "--since")
+            let last = try until.map { try OptionValue.instant($0, of: "--until") } ?? .max
             guard first <= last else { throw ValidationError("--until lies before --since") }
             return .span(CommandChoice.Span(times: first...last, keys: selection.filter, commandNames: command, nodes: node))
         }

@@ -32,7 +32,7 @@ enum Variable: String {
     func value<Value: ExpressibleByArgument>(unless option: Value?) throws(ExitFailure) -> Value? {
         guard option == nil, let text else { return option }
         if let value = Value(argument: text) { return value }
-        let choices: [String] = Value.allValueStrings
+        let choices = Value.allValueStrings
         throw .usage("\(rawValue) is '\(text)': write \(choices.isEmpty ? "a whole number" : choices.joined(separator: " or "))")
     }
 

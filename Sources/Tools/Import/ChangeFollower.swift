@@ -35,18 +35,18 @@ struct ChangeFollower {
 
     /// Follows the source until the cut-over is requested, the source has had no write for a second, and the cluster has all its changes.
     mutating func follow(_ link: ReplicaLink, _ cutOver: CutOver) throws {
-        var busyRounds: Int = 0
+        var busyRounds = 0
         while true {
-            let count: Int = writeCount
+            let count = writeCount
             let start: ContinuousClock.Instant = .now
-            let isWanted: Bool = cutOver.isWanted
+            let isWanted = cutOver.isWanted
             try follow(link) { _ in start.duration(to: .now) > .milliseconds(isWanted ? 1000 : 100) }
             if link.status.withLock({ $0.trouble == nil }) { try repair(link) }
             if isWanted {
-                let end: Int = try Self.end(of: link)
+                let end = try Self.end(of: link)
                 try follow(link) { $0 >= end }
             }
-            let isQuiet: Bool = isWanted && writeCount == count && writer.state.repair == nil
+            let isQuiet = isWanted && writeCount == count && writer.state.repair == nil
             if isQuiet, writer.state.share != nil { try writer.checkSlots(try link.server.share(), of: link.server) }
             if cutOver.isDue(isQuiet: isQuiet) { return }
             guard isWanted, writeCount != count else { continue }
@@ -57,16 +57,16 @@ struct ChangeFollower {
 
     private mutating func repair(_ link: ReplicaLink) throws {
         guard let repair = writer.state.repair else { return }
-        let end: Int = try Self.end(of: link)
+        let end = try Self.end(of: link)
         try follow(link) { $0 >= end }
         if try !repairs.changedKeys(since: repair, before: commands.offset).isEmpty {
             printNow("keys may have expired while the import stood still, so it copies the changed keys again")
-            let taken: ImportState.Replication? = try link.server.snapshot(to: snapshotPath) { [writer] _ in try writer.reviewTimes() }?.1
+            let taken = try link.server.snapshot(to: snapshotPath) { [writer] _ in try writer.reviewTimes() }?.1
             defer { unlink(snapshotPath) }
             guard let taken, let own = writer.state.replication, taken.id == own.id, taken.offset - own.offset >= commands.offset else {
                 throw ExitFailure.unavailable("\(link.server.address) gives no snapshot that fits its changes. Run the command again")
             }
-            let offset: Int = taken.offset - own.offset
+            let offset = taken.offset - own.offset
             try follow(link, before: offset) { $0 >= offset }
             try repairs.rewrite(try repairs.changedKeys(since: repair, before: offset), from: try SourceFile(snapshotPath))
         }
@@ -79,7 +79,7 @@ struct ChangeFollower {
     private static func end(of link: ReplicaLink) throws -> Int {
         let (own, trouble): (ImportState.Replication, String?) = link.status.withLock { ($0.replication, $0.trouble) }
         do throws(QueryError) {
-            let current: ImportState.Replication = try link.server.replication()
+            let current = try link.server.replication()
             guard trouble == nil, current.id == own.id else { throw QueryError(trouble ?? "it has another replication ID") }
             return current.offset - own.offset
         } catch {
@@ -101,15 +101,15 @@ struct ChangeFollower {
                 try writer.save()
                 printNow("goes on at the promoted replica \(name)")
             }
-            let hasMore: Bool = try takeSome(before: end)
-            let offset: Int = commands.offset
+            let hasMore = try takeSome(before: end)
+            let offset = commands.offset
             let trouble: String? = link.status.withLock { status in
                 writer.state.replication = status.replication
                 return status.trouble
             }
-            let lag: Duration = spool.age(of: offset)
-            let count: Int = changeCount
-            let behind: Int = spool.end - offset
+            let lag = spool.age(of: offset)
+            let count = changeCount
+            let behind = spool.end - offset
             progress.print(
                 trouble.map { "has lost the source, and tries again: \($0)" }
                     ?? "follows: \(counted(count, "change")) written, \(PeriodicLine.size(behind)) behind, lag \(PeriodicLine.time(lag))")
@@ -129,11 +129,11 @@ struct ChangeFollower {
 
     /// Writes about 1 MiB of changes from the spool, up to `end`. Returns whether more may be waiting.
     private mutating func takeSome(before end: Int) throws -> Bool {
-        let limit: Int = min(commands.offset + (1 << 20), end)
-        let part: Int = writer.state.done.part
+        let limit = min(commands.offset + (1 << 20), end)
+        let part = writer.state.done.part
         while commands.offset < limit, let ready = try commands.next() {
             for command in ready {
-                let requests: [ImportRequest] = try reader.requests(for: command, part: part) ?? []
+                let requests = try reader.requests(for: command, part: part) ?? []
                 try requests.forEach(writer.add)
                 changeCount += requests.isEmpty ? 0 : 1
                 writeCount += requests.count { !["DEL", "HDEL"].contains($0.words[0].uppercasedText) }

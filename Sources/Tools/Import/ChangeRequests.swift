@@ -23,7 +23,7 @@ struct ChangeRequests {
 
     /// Returns the translated commands. Throws `RequestError`. A malformed command is returned unchanged, for the parser to refuse.
     func requests(for words: [Bytes]) throws -> [[Bytes]] {
-        let name: String = words[0].uppercasedText
+        let name = words[0].uppercasedText
         switch (name, words.count) {
         // These change no data. `PFCOUNT` only stores its result.
         case ("PUBLISH", _), ("SPUBLISH", _), ("PFCOUNT", _), ("XCFGSET", _), ("XIDMPRECORD", _): return []
@@ -41,12 +41,12 @@ struct ChangeRequests {
             return [[Bytes(word: "PEXPIREAT"), words[1], try time(words[2], of: name)]]
         // The condition stays, since it may have held for some of the fields only.
         case ("HEXPIRE", 6...), ("HPEXPIRE", 6...), ("HEXPIREAT", 6...), ("HPEXPIREAT", 6...):
-            let arguments: [Bytes] = [words[1], try time(words[2], of: String(name.dropFirst()), isOfField: true)] + words[3...]
-            let needsScript: Bool = times.hasLateFields && ["GT", "LT"].contains(words[3].uppercasedText)
-            let head: [String] = needsScript ? ["EVAL", HeldTimes.comparingScript, "1"] : ["HPEXPIREAT"]
+            let arguments = [words[1], try time(words[2], of: String(name.dropFirst()), isOfField: true)] + words[3...]
+            let needsScript = times.hasLateFields && ["GT", "LT"].contains(words[3].uppercasedText)
+            let head = needsScript ? ["EVAL", HeldTimes.comparingScript, "1"] : ["HPEXPIREAT"]
             return [head.map(Bytes.init(word:)) + arguments]
         case ("HSETEX", 6...), ("HGETEX", 5...):
-            let fields: Int = words[2...].firstIndex { $0.uppercasedText == "FIELDS" } ?? 2
+            let fields = words[2...].firstIndex { $0.uppercasedText == "FIELDS" } ?? 2
             return [Array(words[..<2]) + (try setOptions(words[2..<fields], isOfField: true)) + words[fields...]]
         case ("RESTORE", 4...), ("RESTORE-ASKING", 4...): return try restore(words)
         case ("XADD", 5...), ("XTRIM", 4...): return [withoutStreamOptions(words)]
@@ -89,7 +89,7 @@ struct ChangeRequests {
 
     /// Drops the conditions and `GET` from a write's options, and converts its expiry to `PXAT`.
     private func setOptions(_ words: ArraySlice<Bytes>, isOfField: Bool = false) throws -> [Bytes] {
-        var rest: ArraySlice<Bytes> = words
+        var rest = words
         var options: [Bytes] = []
         while let word = rest.popFirst() {
             switch word.uppercasedText {
@@ -111,13 +111,13 @@ struct ChangeRequests {
     /// Converts an expiry argument to milliseconds since 1970. Only Redis 6 and older propagate relative times.
     private static func instant(_ word: Bytes, unit: String) throws -> Int64 {
         guard let number = word.integer else { throw RequestError.notAnInteger }
-        let now: Int128 = unit.hasSuffix("AT") ? 0 : Int128(Date().timeIntervalSince1970 * 1000)
+        let now = unit.hasSuffix("AT") ? 0 : Int128(Date().timeIntervalSince1970 * 1000)
         return Int64(clamping: Int128(number) * (unit.hasPrefix("P") ? 1 : 1000) + now)
     }
 
     private func restore(_ words: [Bytes]) throws -> [[Bytes]] {
-        let unit: String = words[4...].contains { $0.uppercasedText == "ABSTTL" } ? "PXAT" : "PX"
-        let expiresAt: Int64? = words[2].integer == 0 ? nil : try Self.instant(words[2], unit: unit)
+        let unit = words[4...].contains { $0.uppercasedText == "ABSTTL" } ? "PXAT" : "PX"
+        let expiresAt = words[2].integer == 0 ? nil : try Self.instant(words[2], unit: unit)
         var requests: [[Bytes]] = []
         try ValueRequests(key: words[1], expiresAt: expiresAt, times: times) { requests.append($0) }
             .write(replaces: true) { _ = try DumpPayload.read(words[3], bytesMax: 1 << 30, $0) }
@@ -127,15 +127,15 @@ struct ChangeRequests {
     /// Drops the options of `XADD` and `XTRIM` that have no effect: `LIMIT` once Redis has made the trimming exact, the default `KEEPREF`,
     /// and `IDMP`, which the source has already evaluated.
     private func withoutStreamOptions(_ words: [Bytes]) -> [Bytes] {
-        var kept: [Bytes] = Array(words[..<2])
-        var rest: ArraySlice<Bytes> = words[2...]
+        var kept = Array(words[..<2])
+        var rest = words[2...]
         while let option = rest.first?.uppercasedText {
-            let isExact: Bool = kept.last(where: { $0 == Bytes(word: "~") }) == nil
+            let isExact = kept.last(where: { $0 == Bytes(word: "~") }) == nil
             if let count = ["KEEPREF": 1, "IDMPAUTO": 2, "IDMP": 3, "LIMIT": isExact ? 2 : nil][option] ?? nil {
                 rest = rest.dropFirst(count)
                 continue
             }
-            let hasSign: Bool = ["=", "~"].contains(rest.dropFirst().first?.uppercasedText)
+            let hasSign = ["=", "~"].contains(rest.dropFirst().first?.uppercasedText)
             let counts: [String: Int] = [
                 "NOMKSTREAM": 1, "ACKED": 1, "DELREF": 1, "LIMIT": 2, "MAXLEN": hasSign ? 3 : 2, "MINID": hasSign ? 3 : 2,
             ]

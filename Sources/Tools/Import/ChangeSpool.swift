@@ -28,14 +28,14 @@ final class ChangeSpool: Sendable {
     static func originPath(in folder: String) -> String { folder + "/origin.json" }
 
     static func starts(in folder: String) -> [Int] {
-        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
         return names.filter { $0.hasPrefix(prefix) }.compactMap { Int($0.dropFirst(prefix.count)) }.sorted()
     }
 
     /// Continues the existing files. If they do not reach `offset`, as after a power loss, they are replaced by an empty file at `offset`.
     init(folder: String, from offset: Int) throws(ExitFailure) {
-        var starts: [Int] = Self.starts(in: folder)
-        var end: Int = 0
+        var starts = Self.starts(in: folder)
+        var end = 0
         if let last = starts.last { end = last + (try SourceFile(Self.path(last, in: folder)).byteCount) }
         if starts.first.map({ $0 > offset }) ?? true || end < offset {
             for start in starts { unlink(Self.path(start, in: folder)) }
@@ -50,7 +50,7 @@ final class ChangeSpool: Sendable {
     deinit { files.withLock { _ = close($0.descriptor) } }
 
     private static func opened(_ start: Int, in folder: String) throws(ExitFailure) -> Int32 {
-        let descriptor: Int32 = open(path(start, in: folder), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
+        let descriptor = open(path(start, in: folder), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw OutputFile.failure("open", path(start, in: folder)) }
         // Make the name durable now, so that a crash can't keep a later file and lose this one.
         try OutputFile.syncDirectory(of: path(start, in: folder))
@@ -97,7 +97,7 @@ final class ChangeSpool: Sendable {
         let (start, end): (Int?, Int) = files.withLock { ($0.starts.last { $0 <= offset }, $0.end) }
         guard let start, offset < end else { return [] }
         let file = try SourceFile(Self.path(start, in: folder))
-        let count: Int = min(start + file.byteCount, end, offset + 1 << 20) - offset
+        let count = min(start + file.byteCount, end, offset + 1 << 20) - offset
         guard count > 0 else { throw ExitFailure.inputOutput("\(file.name) has lost its end: \(ImportState.beginAnew)") }
         return try file.bytes(at: offset - start, count: count)
     }

@@ -44,7 +44,7 @@ package final class ClusterImport {
     /// Compares the source with the cluster. Returns false if they differ, or if an import was left unfinished.
     package func check() throws -> Bool {
         let comparison = ImportComparison(target, allowsOtherKeys: options.merges)
-        let isSame: Bool = try comparison.run(try currentFiles())
+        let isSame = try comparison.run(try currentFiles())
         guard comparison.isUnfinished else { return isSame }
         printNow("an import has not been cut over: its markers are there, and keys may not expire until --cut-over has ended")
         return isSame && ImportFolder.isInUse(folderPath)
@@ -66,12 +66,12 @@ package final class ClusterImport {
     /// Fetches a snapshot into an unlinked file, which disappears when the process ends.
     private func currentFile(of server: SourceServer) throws -> SourceFile {
         _ = try share(of: server)
-        let path: String = try ImportFolder(folderPath).path + "/check-\(getpid()).rdb"
+        let path = try ImportFolder(folderPath).path + "/check-\(getpid()).rdb"
         defer {
             unlink(path)
             rmdir(folderPath)
         }
-        let scan: SourceScan? = try snapshot(of: server, to: path) == nil ? SourceScan.first(of: server, to: path) : nil
+        let scan = try snapshot(of: server, to: path) == nil ? SourceScan.first(of: server, to: path) : nil
         let file = try SourceFile(path, name: "the snapshot of \(server.address)")
         file.hasExactTimes = scan?.hasExactTimes ?? true
         return file
@@ -122,7 +122,7 @@ package final class ClusterImport {
             try reader.survey(file) { progress.print("has read \(PeriodicLine.share($0, of: file.byteCount))") }
         }
         func sum(_ count: KeyPath<ImportReader.Survey, Int>) -> Int { surveys.reduce(0) { $0 + $1[keyPath: count] } }
-        let commands: String = sum(\.commandCount) > 0 ? ", and \(counted(sum(\.commandCount), "command")) after them" : ""
+        let commands = sum(\.commandCount) > 0 ? ", and \(counted(sum(\.commandCount), "command")) after them" : ""
         printNow(
             "the source has \(counted(sum(\.keyCount), "key")) and \(counted(sum(\.libraryCount), "function library", plural: "function libraries"))\(commands)"
         )
@@ -147,7 +147,7 @@ package final class ClusterImport {
                 return try report(skippedCount: try whole.run(), missing: [])
             }
             try RedisClusterImport.vacate(folder, options)
-            let missing: [SlotShare.Primary] = try run(from: try options.state(in: folder), folder)
+            let missing = try run(from: try options.state(in: folder), folder)
             // If another process requested the cut-over, keep the folder: that process reads the result from the state.
             if options.cutsOver || !folder.isCutOverAskedFor { folder.remove() }
             try report(skippedCount: writer?.state.skippedCount ?? 0, missing: missing)
@@ -172,7 +172,7 @@ package final class ClusterImport {
         case .files(let path): try load(try SourceFile.all(at: path), state, folder)
         case .server(let server): try follow(server, state, folder)
         }
-        let missing: [SlotShare.Primary] = try writer.map(ImportEnding(target: target).finish) ?? []
+        let missing = try writer.map(ImportEnding(target: target).finish) ?? []
         folder.removeData()
         return missing
     }
@@ -229,18 +229,18 @@ package final class ClusterImport {
     }
 
     private func load(_ files: [SourceFile], _ earlier: ImportState?, _ folder: ImportFolder) throws {
-        let name: String = Self.name(of: files)
-        let state: ImportState = try checked(earlier, source: name)
-        let surveys: [ImportReader.Survey] = try survey(files, by: reader(isHolding: false, isMerging: state.isMerging))
-        let reader: ImportReader = reader(isHolding: surveys.contains { $0.commandCount > 0 }, isMerging: state.isMerging)
-        let writer: ImportWriter = try begin(state, folder, reader)
+        let name = Self.name(of: files)
+        let state = try checked(earlier, source: name)
+        let surveys = try survey(files, by: reader(isHolding: false, isMerging: state.isMerging))
+        let reader = reader(isHolding: surveys.contains { $0.commandCount > 0 }, isMerging: state.isMerging)
+        let writer = try begin(state, folder, reader)
         if writer.state.phase == .writing { try copy(files, surveys, reader, writer) }
     }
 
     private func copy(_ files: [SourceFile], _ surveys: [ImportReader.Survey], _ reader: ImportReader, _ writer: ImportWriter) throws {
-        let whole: Int = files.reduce(0) { $0 + $1.byteCount }
+        let whole = files.reduce(0) { $0 + $1.byteCount }
         for part in files.indices where part >= writer.state.done.part {
-            let before: Int = files[..<part].reduce(0) { $0 + $1.byteCount }
+            let before = files[..<part].reduce(0) { $0 + $1.byteCount }
             try reader.read(files[part], part: part, surveys[part], into: writer) { offset in
                 progress.print("has copied \(PeriodicLine.share(before + offset, of: whole))")
             }
@@ -251,7 +251,7 @@ package final class ClusterImport {
     /// Returns the state with `server` as the source, if it has the source's replication history or its slots in the same Redis Cluster.
     private func adopting(_ server: SourceServer, _ state: ImportState) throws -> ImportState {
         guard member != nil else { return try SourceHistory(named: server, state: state).adopted() }
-        var adopted: ImportState = state
+        var adopted = state
         if !state.isOf(server.address.description) { adopted.promotedSource = server.address.description }
         return adopted
     }
@@ -274,21 +274,21 @@ package final class ClusterImport {
     }
 
     private func follow(_ server: SourceServer, _ earlier: ImportState?, _ folder: ImportFolder) throws {
-        var state: ImportState = try checked(try earlier.map { try adopting(server, $0) }, source: server.address.description)
-        let start: ScanFollower.Start? = earlier == nil ? ScanFollower.Start(server) : nil
-        let stream: ReplicationStream? = earlier == nil ? try fetch(from: server, for: &state, folder) : nil
-        let reader: ImportReader = reader(isHolding: state.scanCount == nil, isMerging: state.isMerging)
+        var state = try checked(try earlier.map { try adopting(server, $0) }, source: server.address.description)
+        let start = earlier == nil ? ScanFollower.Start(server) : nil
+        let stream = earlier == nil ? try fetch(from: server, for: &state, folder) : nil
+        let reader = reader(isHolding: state.scanCount == nil, isMerging: state.isMerging)
         guard state.phase == .flushing || state.phase == .writing else {
             _ = try begin(state, folder, reader)
             return
         }
         let cutOver = CutOver(isOwnOption: options.cutsOver, folder: member?.group.folder ?? folderPath, member: member)
-        let current: SourceServer = options.isWithoutSource || member != nil ? server : SourceHistory(named: server, state: state).current
+        let current = options.isWithoutSource || member != nil ? server : SourceHistory(named: server, state: state).current
         let writer: ImportWriter
         if state.scanCount == nil, let replication = state.replication {
-            let offset: Int = state.done.part < ChangeFollower.firstPart ? 0 : state.repair?.offset ?? state.done.offset
+            let offset = state.done.part < ChangeFollower.firstPart ? 0 : state.repair?.offset ?? state.done.offset
             let spool = try ChangeSpool(folder: folder.path, from: offset)
-            let link: ReplicaLink? = options.isWithoutSource ? nil : ReplicaLink(current, replication, spool: spool, stream: stream)
+            let link = options.isWithoutSource ? nil : ReplicaLink(current, replication, spool: spool, stream: stream)
             writer = try copySnapshot(of: current, state, folder, reader)
             var follower = try ChangeFollower(reader, writer, spool, snapshotPath: folder.snapshotPath)
             guard let link else { return try follower.drain() }
@@ -307,10 +307,10 @@ package final class ClusterImport {
     private func copySnapshot(of server: SourceServer, _ state: ImportState, _ folder: ImportFolder, _ reader: ImportReader) throws
         -> ImportWriter
     {
-        let isCopied: Bool = state.done.part >= ChangeFollower.firstPart
-        let files: [SourceFile] = isCopied ? [] : [try SourceFile(folder.snapshotPath)]
-        let surveys: [ImportReader.Survey] = isCopied ? [] : try survey(files, by: reader)
-        let writer: ImportWriter = try begin(state, folder, reader)
+        let isCopied = state.done.part >= ChangeFollower.firstPart
+        let files = isCopied ? [] : [try SourceFile(folder.snapshotPath)]
+        let surveys = isCopied ? [] : try survey(files, by: reader)
+        let writer = try begin(state, folder, reader)
         if !isCopied {
             try copy(files, surveys, reader, writer)
             writer.state.repair?.database = files[0].streamDatabase
@@ -327,7 +327,7 @@ package final class ClusterImport {
 
     /// Refuses if the source ran `MIGRATE`: this import may have deleted a migrated key after the import of its new server wrote it.
     private func checkMigrations(of server: SourceServer, _ state: ImportState) throws {
-        let claims: [ImportClaims.Claim] = try ImportClaims(target, key: state.claimsKey).all()
+        let claims = try ImportClaims(target, key: state.claimsKey).all()
         guard state.isMerging || claims.contains(where: { $0.id != state.id }) else { return }
         guard let before = state.migrationCount, let count = try? server.migrationCount() else {
             return printNow("it is unknown whether MIGRATE has moved keys from \(server.address): run --check --merge for each source")
@@ -342,9 +342,9 @@ package final class ClusterImport {
     // MARK: - Ending
 
     private func report(skippedCount: Int, missing: [SlotShare.Primary]) throws {
-        let skipped: String = skippedCount > 0 ? ", without \(counted(skippedCount, "key or command", plural: "keys or commands"))" : ""
-        let count: Int64 = try target.keyCount()
-        let outcome: String = "after \(PeriodicLine.time(startedAt.duration(to: .now)))\(skipped)"
+        let skipped = skippedCount > 0 ? ", without \(counted(skippedCount, "key or command", plural: "keys or commands"))" : ""
+        let count = try target.keyCount()
+        let outcome = "after \(PeriodicLine.time(startedAt.duration(to: .now)))\(skipped)"
         guard !missing.isEmpty else {
             return printNow("the import is complete \(outcome): cluster \(target.cluster.name) has \(counted(count, "key"))")
         }
@@ -355,7 +355,7 @@ package final class ClusterImport {
     package func abandon() throws {
         let folder = try ImportFolder(folderPath)
         guard try folder.tryToLock() else { throw ExitFailure.unavailable("an import is using \(folderPath): stop it first") }
-        let state: ImportState? = try? folder.readState()
+        let state = try? folder.readState()
         let ending = ImportEnding(target: target)
         var name: String
         var share: SlotShare?

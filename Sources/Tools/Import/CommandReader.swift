@@ -60,14 +60,14 @@ struct CommandReader {
             if start < buffer.count {
                 guard "*#\n".utf8.contains(buffer[start]) else { throw damage(at: scanned.offset, "no command begins there") }
                 if let words = try scan() {
-                    let isAnnotation: Bool = buffer[start] == UInt8(ascii: "#")
+                    let isAnnotation = buffer[start] == UInt8(ascii: "#")
                     start += scanner.position
                     scanned.offset += scanner.position
                     scanner.reset()
                     return isAnnotation ? [] : words
                 }
             }
-            let more: Bytes = try read(scanned.offset + buffer.count - start)
+            let more = try read(scanned.offset + buffer.count - start)
             guard !more.isEmpty else { return nil }
             if start > 0 {
                 buffer = Bytes(buffer[start...])

@@ -10,7 +10,7 @@ struct CutOver {
 
     /// Returns whether to cut over now. `isQuiet` means that the source gets no writes, and that the cluster has all its changes.
     func isDue(isQuiet: Bool) -> Bool {
-        let isReady: Bool = isQuiet && isWanted
+        let isReady = isQuiet && isWanted
         return (member?.report(isQuiet: isReady) ?? true) && isReady
     }
 }

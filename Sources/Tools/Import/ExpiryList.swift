@@ -89,7 +89,7 @@ package final class ExpiryList {
 
     private func note(time word: inout Bytes, of key: Key, at now: Int64) {
         guard let held = word.integer, band ~= held else { return }
-        let time: Int64 = held - band.lowerBound
+        let time = held - band.lowerBound
         guard time > now + Self.leadMilliseconds, counts ~= entries.count else {
             return add(Entry(reviewAt: time + Self.reviewMilliseconds, isHeld: true), to: key)
         }
@@ -150,7 +150,7 @@ package final class ExpiryList {
     }
 
     private static func record(_ reader: inout ByteReader) throws -> (Key, Entry) {
-        let key: Key = try reader.readCounted()
+        let key = try reader.readCounted()
         let entry = try Entry(
             expiresAt: reader.read(), reviewAt: reader.read(), isHeld: reader.readFlag("a held key"),
             hasHeldFields: reader.readFlag("held fields"))
@@ -160,7 +160,7 @@ package final class ExpiryList {
     package func save() throws {
         guard unsaved.count > 0 else { return }
         guard recordCount < 2 * entries.count + 100_000 else { return try rewrite() }
-        let descriptor: Int32 = open(path, O_WRONLY | O_APPEND | O_CLOEXEC)
+        let descriptor = open(path, O_WRONLY | O_APPEND | O_CLOEXEC)
         guard descriptor >= 0 else { throw OutputFile.failure("open", path) }
         defer { close(descriptor) }
         try OutputFile.write(exchange(&unsaved, with: ByteWriter()).bytes, to: descriptor, named: path)

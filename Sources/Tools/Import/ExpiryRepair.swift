@@ -29,7 +29,7 @@ struct ExpiryRepair {
     /// Rewrites `keys` from the snapshot, in a new `ImportPosition.part`. The writer must be at the snapshot's offset.
     func rewrite(_ keys: Set<Key>, from snapshot: SourceFile) throws {
         var position = ImportPosition(part: writer.state.done.part + 1, offset: writer.state.done.offset)
-        let database: Int64 = writer.state.database
+        let database = writer.state.database
         writer.state.repair?.streamDatabase = database
         try writer.reached(position, database: database)
         try writer.save()

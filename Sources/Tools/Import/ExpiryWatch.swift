@@ -21,15 +21,15 @@ final class ExpiryWatch {
     }
 
     private func readClock() throws {
-        let seconds: Int64? = try target.ask([[Bytes(word: "TIME")]], in: .first)[0].items.first?.bulk?.integer
+        let seconds = try target.ask([[Bytes(word: "TIME")]], in: .first)[0].items.first?.bulk?.integer
         if let seconds, 0..<1 << 40 ~= seconds { lead = seconds * 1000 - ValueComparison.now }
     }
 
     /// Records the TTLs of requests that are about to be sent, and may rewrite them.
     func note(_ requests: inout [ImportRequest], of writer: ImportWriter) throws {
-        let now: Int64 = now
+        let now = now
         for index in requests.indices {
-            let keys: [Key] = requests[index].storedKeys
+            let keys = requests[index].storedKeys
             list.note(&requests[index].words, keys: keys, at: now)
         }
         try list.save()
@@ -42,7 +42,7 @@ final class ExpiryWatch {
     /// before that position advances.
     @discardableResult func checkLapse(of writer: ImportWriter) throws -> Bool {
         guard list.hasLapsed(at: now) else { return false }
-        let offset: Int = writer.state.done.part < ChangeFollower.firstPart ? 0 : writer.state.done.offset
+        let offset = writer.state.done.part < ChangeFollower.firstPart ? 0 : writer.state.done.offset
         writer.state.repair = writer.state.repair ?? ImportState.Repair(offset: offset, database: writer.state.database)
         writer.state.repair?.lapseCount += 1
         try writer.save()
@@ -66,12 +66,12 @@ final class ExpiryWatch {
                 return time
             }
         }
-        let now: Int64 = now
+        let now = now
         var requests: [ImportRequest] = []
         for (index, name) in names.enumerated() {
             guard let held = list.hold(database.stored(name), expiringAt: times[index], at: now) else { continue }
             times[index] = held
-            let words: [Bytes] = [Bytes(word: "PEXPIREAT"), name, Bytes(word: held)]
+            let words = [Bytes(word: "PEXPIREAT"), name, Bytes(word: held)]
             requests.append(ImportRequest(position: .repeatable, database: database, words: words, key: name))
         }
         try list.save()

@@ -15,19 +15,19 @@ struct HandshakeFailure {
         guard let authority = access.authorityPath else {
             return error.kind == .silence ? error : QueryError("\(error). If it expects TLS, write rediss://")
         }
-        let text: String = cause.map { "\($0)" } ?? ""
+        let text = cause.map { "\($0)" } ?? ""
         if text.contains("ALERT_PROTOCOL_VERSION") { return QueryError("\(address) speaks neither TLS 1.2 nor TLS 1.3") }
-        let chain: [NIOSSLCertificate] = error.kind == .silence ? [] : shownChain()
+        let chain = error.kind == .silence ? [] : shownChain()
         guard let leaf = chain.first else {
             return QueryError("\(address) shows no certificate. If it does not use TLS, write redis://, without --source-tls")
         }
         if (cause as? NIOSSLExtraError) == .failedToValidateHostname {
-            let names: String = leaf._subjectAlternativeNames().compactMap(Self.text).joined(separator: ", ")
-            let advice: String = names.isEmpty ? "it has no alternative names, so use its common name" : "use one of its names (\(names))"
+            let names = leaf._subjectAlternativeNames().compactMap(Self.text).joined(separator: ", ")
+            let advice = names.isEmpty ? "it has no alternative names, so use its common name" : "use one of its names (\(names))"
             return QueryError("the certificate of \(address) is not for \(address.host): \(advice) in --from")
         }
         if text.contains("CERTIFICATE_VERIFY_FAILED") {
-            let roots: [NIOSSLCertificate] = (try? NIOSSLCertificate.fromPEMFile(authority)) ?? []
+            let roots = (try? NIOSSLCertificate.fromPEMFile(authority)) ?? []
             if let problem = Self.timeProblem(of: leaf) { return QueryError("the certificate of \(address) \(problem)") }
             if let problem = (chain + (roots.count == 1 ? roots : [])).compactMap(Self.timeProblem).first {
                 return QueryError("the certificate of the authority of \(address) \(problem)")
@@ -41,7 +41,7 @@ struct HandshakeFailure {
         guard let own = access.certificate else {
             return QueryError("\(address) lets only clients with a certificate in: name one with --source-certificate")
         }
-        let problem: String = own.chain.compactMap(Self.timeProblem).first ?? "is no client's certificate of an authority that it trusts"
+        let problem = own.chain.compactMap(Self.timeProblem).first ?? "is no client's certificate of an authority that it trusts"
         return QueryError("\(address) refuses --source-certificate, which \(problem)")
     }
 
@@ -60,9 +60,9 @@ struct HandshakeFailure {
     /// Returns the server's certificate chain, from a second handshake that is then aborted. No password is sent.
     private func shownChain() -> [NIOSSLCertificate] {
         guard let context = (try? NodeClient.context(of: access))?.context else { return [] }
-        let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
         let shown: EventLoopPromise<[NIOSSLCertificate]> = loop.makePromise()
-        let name: String? = address.hostName ?? access.serverName
+        let name = address.hostName ?? access.serverName
         let bootstrap = ClientBootstrap(group: loop).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
                 let handler = try NIOSSLClientHandler(context: context, serverHostname: name) { chain, verdict in
@@ -72,7 +72,7 @@ struct HandshakeFailure {
                 try channel.pipeline.syncOperations.addHandler(handler)
             }
         }
-        let connected: EventLoopFuture<any Channel> = bootstrap.connect(host: address.host, port: address.port)
+        let connected = bootstrap.connect(host: address.host, port: address.port)
         defer { connected.whenSuccess { $0.close(promise: nil) } }
         loop.scheduleTask(in: .seconds(3)) { shown.succeed([]) }
         return (try? shown.futureResult.wait()) ?? []

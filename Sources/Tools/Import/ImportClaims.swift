@@ -24,7 +24,7 @@ struct ImportClaims {
 
         func covers(_ key: Bytes) -> Bool {
             guard let slots else { return true }
-            let slot: Int = HashSlot.of(key)
+            let slot = HashSlot.of(key)
             return slots.contains { $0 ~= slot }
         }
 
@@ -51,9 +51,9 @@ struct ImportClaims {
     /// Without `key`, it looks for the list in all shards, since a different shard may be the first by now.
     init(_ target: ImportTarget, key: Bytes?) throws {
         self.target = target
-        let keys: [Bytes] = key.map { [$0] } ?? target.keyInEachShard(named: Self.name)
+        let keys = key.map { [$0] } ?? target.keyInEachShard(named: Self.name)
         guard !keys.isEmpty else { throw ExitFailure.configuration("the cluster has no shard") }
-        let replies: [Reply] = try target.ask(keys.map { [Bytes(word: "EXISTS"), $0] }, in: .first)
+        let replies = try target.ask(keys.map { [Bytes(word: "EXISTS"), $0] }, in: .first)
         self.key = keys[replies.firstIndex(of: .integer(1)) ?? 0]
     }
 
@@ -65,7 +65,7 @@ struct ImportClaims {
             if let own = claims.first(where: { $0.id == state.id }) { return own.band }
             claims.removeAll { $0.phase == .finished && $0.isInCluster(of: state.share) && $0.slots == state.share?.slots }
             for other in claims { try Self.check(state, beside: other) }
-            let band: Range<Int64> = try Self.band(for: state, beside: claims.filter { $0.phase != .finished })
+            let band = try Self.band(for: state, beside: claims.filter { $0.phase != .finished })
             claims.append(
                 Claim(
                     id: state.id, source: state.source, replicationID: state.replication?.id, node: state.share?.node,
@@ -75,8 +75,8 @@ struct ImportClaims {
     }
 
     private static func check(_ state: ImportState, beside other: Claim) throws(ExitFailure) {
-        let isSibling: Bool = other.isInCluster(of: state.share)
-        let hasSameStream: Bool = other.replicationID != nil && other.replicationID == state.replication?.id
+        let isSibling = other.isInCluster(of: state.share)
+        let hasSameStream = other.replicationID != nil && other.replicationID == state.replication?.id
         if hasSameStream && other.phase != .finished || isSibling && other.slots != [] && other.slots == state.share?.slots {
             throw .configuration("\(other.source) is being imported with another --data: go on with that import, or end it with --abandon")
         }
@@ -90,11 +90,11 @@ struct ImportClaims {
 
     /// Chooses a band. No import joins a band whose times are being released, since the release would not know about it.
     private static func band(for state: ImportState, beside others: [Claim]) throws(ExitFailure) -> Range<Int64> {
-        let wanted: [Range<Int64>] = state.band.map { [$0] } ?? HeldTimes.bands
+        let wanted = state.band.map { [$0] } ?? HeldTimes.bands
         for band in wanted where others.allSatisfy({ $0.band != band || $0.phase == .writing && $0.isInCluster(of: state.share) }) {
             return band
         }
-        let sources: String = others.filter { wanted.contains($0.band) }.map(\.source).joined(separator: ", ")
+        let sources = others.filter { wanted.contains($0.band) }.map(\.source).joined(separator: ", ")
         throw .configuration("this import can't run beside those of \(sources): first end one of them with --cut-over or --abandon")
     }
 
@@ -111,8 +111,8 @@ struct ImportClaims {
         try change { claims in
             guard let own = claims.firstIndex(where: { $0.id == state.id }) else { return [] }
             claims[own].phase = .finished
-            let finished: [Claim] = claims.filter { $0.id == state.id || $0.phase == .finished && $0.isInCluster(of: state.share) }
-            let missing: [SlotShare.Primary] = state.share?.others.filter { other in !finished.contains { $0.slots == other.slots } } ?? []
+            let finished = claims.filter { $0.id == state.id || $0.phase == .finished && $0.isInCluster(of: state.share) }
+            let missing = state.share?.others.filter { other in !finished.contains { $0.slots == other.slots } } ?? []
             if missing.isEmpty { claims.removeAll { finished.contains($0) } }
             // A primary without slots adds nothing that a later import has to know.
             claims.removeAll { $0.id == state.id && $0.slots == [] }
@@ -128,25 +128,25 @@ struct ImportClaims {
         Self.turns.lock()
         defer { Self.turns.unlock() }
         return try target.retrying { _ in
-            let stored: Reply = try target.attempt([[Bytes(word: "LRANGE"), key, Bytes(word: 0), Bytes(word: -1)]], in: .first)[0]
+            let stored = try target.attempt([[Bytes(word: "LRANGE"), key, Bytes(word: 0), Bytes(word: -1)]], in: .first)[0]
             if let error = stored.errorText { throw QueryError(reply: error) }
-            let old: [Bytes] = stored.items.compactMap(\.bulk)
-            let before: [Claim] = old.isEmpty ? [] : try decode(Bytes(old.joined()))
-            var claims: [Claim] = before
-            let value: Value = try body(&claims)
+            let old = stored.items.compactMap(\.bulk)
+            let before = old.isEmpty ? [] : try decode(Bytes(old.joined()))
+            var claims = before
+            let value = try body(&claims)
             guard claims != before else { return value }
-            let text: Bytes = claims.isEmpty ? [] : Bytes(try JSONEncoder().encode(claims))
-            let length: Int = max(target.parser.valueBytesMax, 1)
-            let new: [Bytes] = stride(from: 0, to: text.count, by: length).map { Bytes(text[$0...].prefix(length)) }
-            let words: [Bytes] = [Bytes(word: "EVAL"), Bytes(word: Self.compareAndSet), Bytes(word: 1), key, Bytes(word: old.count)]
-            let reply: Reply = try target.attempt([words + old + new], in: .first)[0]
+            let text = claims.isEmpty ? [] : Bytes(try JSONEncoder().encode(claims))
+            let length = max(target.parser.valueBytesMax, 1)
+            let new = stride(from: 0, to: text.count, by: length).map { Bytes(text[$0...].prefix(length)) }
+            let words = [Bytes(word: "EVAL"), Bytes(word: Self.compareAndSet), Bytes(word: 1), key, Bytes(word: old.count)]
+            let reply = try target.attempt([words + old + new], in: .first)[0]
             guard reply == .integer(1) else { throw QueryError(reply: reply.errorText ?? "another import has begun or ended") }
             return value
         }
     }
 
     private func decode(_ bytes: Bytes) throws -> [Claim] {
-        let claims: [Claim]? = try? JSONDecoder().decode([Claim].self, from: Data(bytes))
+        let claims = try? JSONDecoder().decode([Claim].self, from: Data(bytes))
         guard let claims, claims.allSatisfy({ HeldTimes.bands.contains($0.band) }) else {
             throw ExitFailure.configuration("the key \(KeyText.quoted(key)) is not the list that imports keep there: rename it")
         }

@@ -40,9 +40,9 @@ final class ImportComparison {
 
     /// Returns whether the cluster matches the source. `sources` has the files of each server.
     func run(_ sources: [[SourceFile]]) throws -> Bool {
-        let files: [SourceFile] = try sources.map(Self.snapshot)
-        let whole: Int = files.reduce(0) { $0 + $1.byteCount }
-        var before: Int = 0
+        let files = try sources.map(Self.snapshot)
+        let whole = files.reduce(0) { $0 + $1.byteCount }
+        var before = 0
         var libraries: Set<Bytes> = []
         for file in files {
             try file.readSnapshot { item, offset, reader in
@@ -66,7 +66,7 @@ final class ImportComparison {
     }
 
     private static func snapshot(among files: [SourceFile]) throws -> SourceFile {
-        let file: SourceFile = files[0]
+        let file = files[0]
         if try file.hasSnapshot {
             let end: Int = try file.readSnapshot(verifies: true) { item, _, reader in
                 if case .key(let key) = item { _ = try reader.readValue(of: key) { _ in } }
@@ -86,7 +86,7 @@ final class ImportComparison {
         // Before RDB version 10, a replica's TTLs count from when it receives a command.
         var value = ValueComparison(
             key: key.name, toleranceMilliseconds: reader.version < 10 || !hasExactTimes ? 60_000 : 0)
-        let hasDatabase: Bool = key.database < Database.count
+        let hasDatabase = key.database < Database.count
         let foreign: String? = try reader.readValue(of: key) { chunk in
             for question in value.questions(about: chunk) where hasDatabase {
                 try add(Asked(key: key, question: question, isLast: false), byteCount: chunk.byteCount)
@@ -94,7 +94,7 @@ final class ImportComparison {
         }
         guard hasDatabase else { return report(ImportRequest.subject(key: key.name, in: key.database), "is missing") }
         if let question = value.lengthQuestion { try add(Asked(key: key, question: question, isLast: false)) }
-        let expiry: ValueComparison.Question = value.expiryQuestion(key.expiresAt)
+        let expiry = value.expiryQuestion(key.expiresAt)
         let last: ValueComparison.Question =
             foreign.map { text in .init(words: expiry.words) { _ in "has \(text) in the source" } } ?? expiry
         try add(Asked(key: key, question: last, isLast: true))
@@ -108,15 +108,15 @@ final class ImportComparison {
 
     private func flush() throws {
         guard let first = batch.first else { return }
-        let replies: [Reply] = try target.ask(batch.map(\.question.words), in: ImportLimits.database(first.key.database))
+        let replies = try target.ask(batch.map(\.question.words), in: ImportLimits.database(first.key.database))
         for (asked, reply) in zip(batch, replies) {
-            let found: String? = asked.question.judge(reply)
-            let isMissing: Bool = asked.isLast && (reply == .integer(-2) || reply.errorText != nil)
+            let found = asked.question.judge(reply)
+            let isMissing = asked.isLast && (reply == .integer(-2) || reply.errorText != nil)
             difference = isMissing ? found : difference ?? found
             guard asked.isLast else { continue }
             if case .integer(let time) = reply, HeldTimes.range ~= time { isUnfinished = true }
             if reply == .integer(-1) { foundCounts[asked.key.database, default: 0] += 1 }
-            let isLasting: Bool = asked.key.expiresAt.map { $0 > ValueComparison.now + 86_400_000 } ?? false
+            let isLasting = asked.key.expiresAt.map { $0 > ValueComparison.now + 86_400_000 } ?? false
             if isLasting, !isMissing, reply != .integer(-1) { foundCounts[asked.key.database, default: 0] += 1 }
             guard let text = difference.take(), asked.key.expiresAt ?? .max > ValueComparison.now else { continue }
             report(ImportRequest.subject(key: asked.key.name, in: asked.key.database), text)
@@ -126,7 +126,7 @@ final class ImportComparison {
     }
 
     private func compare(_ libraries: Set<Bytes>) throws {
-        let reply: Reply = try target.ask([["FUNCTION", "LIST", "WITHCODE"].map(Bytes.init(word:))], in: .first)[0]
+        let reply = try target.ask([["FUNCTION", "LIST", "WITHCODE"].map(Bytes.init(word:))], in: .first)[0]
         let own = Set<Bytes>(reply.items.compactMap { $0.items.last?.bulk })
         func subject(_ source: Bytes) -> String { "the library \(String(decoding: source.prefix { $0 != 10 }.prefix(80), as: UTF8.self))" }
         for source in libraries.subtracting(own) { report(subject(source), "is missing or has other code") }
@@ -150,7 +150,7 @@ final class ImportComparison {
             try target.forEachPageOfKeys(in: database) { keys in
                 if keys.contains(where: { $0.firstRange(of: marker) != nil }) { isUnfinished = true }
                 let others: [Bytes] = keys.filter {
-                    let hash: UInt64 = Checksum.of($0)
+                    let hash = Checksum.of($0)
                     return hash % passCount == pass && !hashes.contains(hash) && $0.firstRange(of: marker) == nil
                 }
                 for (key, reply) in zip(others, try target.ask(others.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)) {

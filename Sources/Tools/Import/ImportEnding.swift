@@ -17,7 +17,7 @@ struct ImportEnding {
             try writer.removeMarkers()
             if let band = writer.state.heldRange {
                 printNow("the cluster has all data\(writer.state.isMerging ? " of this source" : ""). Its TTLs are being set")
-                let list: ExpiryList? = writer.state.listsAllHeldKeys == true ? writer.watch?.list : nil
+                let list = writer.state.listsAllHeldKeys == true ? writer.watch?.list : nil
                 try release(band, of: writer.state.id, claims, list, includesFields: writer.state.holdsFields)
             }
             writer.state.phase = .finished
@@ -32,7 +32,7 @@ struct ImportEnding {
         }
         let claims = try ImportClaims(target, key: state.claimsKey)
         // Record the loss first, so that the import can't resume without its markers if this command is interrupted.
-        var lost: ImportState = state
+        var lost = state
         lost.hasLostKeys = true
         try folder.save(lost)
         try abandon(state.id, holding: state.phase == .finished ? nil : state.heldRange, claims)
@@ -41,7 +41,7 @@ struct ImportEnding {
     /// Abandons the imports whose claims match. Returns false if there is none.
     func abandonClaims(where isMeant: (ImportClaims.Claim) -> Bool) throws -> Bool {
         let claims = try ImportClaims(target, key: nil)
-        let found: [ImportClaims.Claim] = try claims.all().filter(isMeant)
+        let found = try claims.all().filter(isMeant)
         for claim in found { try abandon(claim.id, holding: claim.phase == .finished ? nil : claim.band, claims) }
         return !found.isEmpty
     }
@@ -50,7 +50,7 @@ struct ImportEnding {
         let name = Bytes(word: "\(ImportWriter.markerName)\(id):")
         for (database, _) in try target.sizes() {
             try target.forEachPageOfKeys(in: database) { keys in
-                let markers: [Bytes] = keys.filter { $0.firstRange(of: name) != nil }
+                let markers = keys.filter { $0.firstRange(of: name) != nil }
                 _ = try target.ask(markers.map { [Bytes(word: "DEL"), $0] }, in: database)
             }
         }
@@ -59,7 +59,7 @@ struct ImportEnding {
     }
 
     private func release(_ band: Range<Int64>, of id: String, _ claims: ImportClaims, _ list: ExpiryList?, includesFields: Bool) throws {
-        let others: [ImportClaims.Claim] = try claims.beginRelease(of: id, in: band)
+        let others = try claims.beginRelease(of: id, in: band)
         if let other = others.first(where: { $0.slots == nil || $0.band != band }) {
             throw ExitFailure.unavailable("the TTLs can't be told from those of the import of \(other.source): end that one first")
         }

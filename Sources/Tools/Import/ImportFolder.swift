@@ -56,7 +56,7 @@ final class ImportFolder {
 
     private static func isLocked(_ path: String) -> Bool {
         probing.withLock { _ in
-            let descriptor: Int32 = open(path, O_RDONLY | O_CLOEXEC)
+            let descriptor = open(path, O_RDONLY | O_CLOEXEC)
             guard descriptor >= 0 else { return false }
             defer { close(descriptor) }
             return flock(descriptor, LOCK_EX | LOCK_NB) != 0
@@ -64,7 +64,7 @@ final class ImportFolder {
     }
 
     private static func opened(_ path: String) throws(ExitFailure) -> Int32 {
-        let descriptor: Int32 = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+        let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw OutputFile.failure("open", path) }
         return descriptor
     }

@@ -49,7 +49,7 @@ struct ImportReader {
         var problem: String?
         func check(_ body: () throws -> Void) { do { try body() } catch { problem = problem ?? RequestError(thrown: error).text } }
         check { try limits.check(key) }
-        let foreign: String? = try reader.readValue(of: key) { chunk in check { try limits.check(chunk) } }
+        let foreign = try reader.readValue(of: key) { chunk in check { try limits.check(chunk) } }
         return foreign.map { "it has \($0)" } ?? problem
     }
 
@@ -81,13 +81,13 @@ struct ImportReader {
                 var position = ImportPosition(part: part, offset: offset, index: 1)
                 switch item {
                 case .library(let source):
-                    let words: [Bytes] = ["FUNCTION", "LOAD", "REPLACE"].map(Bytes.init(word:)) + [source]
+                    let words = ["FUNCTION", "LOAD", "REPLACE"].map(Bytes.init(word:)) + [source]
                     try writer.add(try limits.request(words, in: .first, at: position))
                 case .key(let key)
                 where survey.refused.contains(offset) || (part, offset) < (writer.state.done.part, writer.state.done.offset):
                     _ = try reader.readValue(of: key) { _ in }
                 case .key(let key):
-                    let database: Database = try ImportLimits.database(key.database)
+                    let database = try ImportLimits.database(key.database)
                     try read(key, from: &reader, replaces: writer.state.isMerging || part > 0 && writer.state.scanCount != nil) {
                         try writer.add(ImportRequest(position: position, database: database, words: $0, key: key.name))
                         position.index += 1
@@ -102,9 +102,9 @@ struct ImportReader {
 
     /// Calls `send` with the commands that create the key that `reader` has just returned.
     func read(_ key: RDBFileReader.Key, from reader: inout RDBFileReader, replaces: Bool, send: @escaping ([Bytes]) throws -> Void) throws {
-        let start: RDBFileReader = reader
+        let start = reader
         try ValueRequests(key: key.name, expiresAt: key.expiresAt, times: times, send: send).write(replaces: replaces) { take in
-            var copy: RDBFileReader = start
+            var copy = start
             _ = try copy.readValue(of: key, take)
             reader = copy
         }
@@ -122,7 +122,7 @@ struct ImportReader {
                 return try limits.request(words, in: ImportLimits.database(command.database), at: position)
             }
         } catch let error as RequestError {
-            let key: Bytes? = command.words.dropFirst().first
+            let key = command.words.dropFirst().first
             try refuse(ImportRequest.subject(command: command.words[0], key: key, in: command.database), error.text)
             return nil
         }

@@ -29,7 +29,7 @@ struct ImportRequest {
 
     var sentWords: [Bytes] {
         guard dropsReply else { return words }
-        let keys: [Bytes] = storedKeys.map(Database.name)
+        let keys = storedKeys.map(Database.name)
         return [Bytes(word: "EVAL"), Bytes(word: "redis.call(unpack(ARGV))"), Bytes(word: keys.count)] + keys + words
     }
 
@@ -37,7 +37,7 @@ struct ImportRequest {
     var subject: String { Self.subject(command: words[0], key: kind == .usual || kind == .alone ? key : nil, in: Int64(database.number)) }
 
     static func subject(command: Bytes? = nil, key: Bytes?, in database: some BinaryInteger) -> String {
-        let parts: [String?] = [command?.uppercasedText, key.map(KeyText.quoted), database == 0 ? nil : "in database \(database)"]
+        let parts = [command?.uppercasedText, key.map(KeyText.quoted), database == 0 ? nil : "in database \(database)"]
         return parts.compactMap(\.self).joined(separator: " ")
     }
 }
@@ -79,7 +79,7 @@ struct ImportLimits {
         case .hash(let fields): for field in fields { try check([field.name, field.value], areTogether: true) }
         case .entries(let entries): for entry in entries { try check(entry.fields, areTogether: true) }
         case .streamEnd(let end):
-            let pendingCount: Int = end.groups.lazy.flatMap(\.consumers).reduce(0) { $0 + $1.pending.count }
+            let pendingCount = end.groups.lazy.flatMap(\.consumers).reduce(0) { $0 + $1.pending.count }
             guard 48 * pendingCount < parser.commandBytesMax else {
                 throw RequestError("its \(pendingCount) pending entries are more than one command may have: acknowledge some")
             }
@@ -87,7 +87,7 @@ struct ImportLimits {
     }
 
     private func check(_ strings: some Sequence<Bytes>, areTogether: Bool = false) throws {
-        var sum: Int = 0
+        var sum = 0
         for string in strings {
             sum += string.count + 16
             guard string.count <= parser.valueBytesMax else {
@@ -103,7 +103,7 @@ struct ImportLimits {
         func request(_ key: Bytes, _ kind: ImportRequest.Kind, otherKeys: [Key] = []) -> ImportRequest {
             ImportRequest(position: position, database: database, words: words, key: key, kind: kind, otherKeys: otherKeys)
         }
-        let name: String = words[0].uppercasedText
+        let name = words[0].uppercasedText
         switch name {
         case "FLUSHALL", "FLUSHDB":
             guard !isMerging else {
@@ -119,13 +119,13 @@ struct ImportLimits {
             throw RequestError("Decree has no such command")
         }
         guard command.description.takes(words.count) else { throw RequestError.wrongArity(command.description.name) }
-        let parsed: ParsedCommand = try CopiedArguments(words).with { try parser.parse(command, $0, in: database) }
-        let keys: [Key] = parsed.operation?.routedKeys.all ?? []
+        let parsed = try CopiedArguments(words).with { try parser.parse(command, $0, in: database) }
+        let keys = parsed.operation?.routedKeys.all ?? []
         try checkShard(of: keys)
         // The keys that match a pattern may be in any of `ImportWriter`'s lanes.
-        let needsScript: Bool = parsed.operation.map { $0.needsProcedure || $0.hasKeyPatterns } ?? false
-        let isAlone: Bool = needsScript || keys.contains { Database(of: $0) != database }
-        let key: Bytes = keys.first.map(Database.name) ?? words.dropFirst().first ?? []
+        let needsScript = parsed.operation.map { $0.needsProcedure || $0.hasKeyPatterns } ?? false
+        let isAlone = needsScript || keys.contains { Database(of: $0) != database }
+        let key = keys.first.map(Database.name) ?? words.dropFirst().first ?? []
         return request(key, isAlone ? .alone : .usual, otherKeys: keys.filter { $0 != database.stored(key) })
     }
 }

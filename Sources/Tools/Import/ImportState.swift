@@ -49,8 +49,8 @@ struct ImportState: Codable, Hashable {
         let markers: [Bytes]
 
         func shard(of key: Key) -> Int {
-            var low: Int = 0
-            var high: Int = lowerBounds.count
+            var low = 0
+            var high = lowerBounds.count
             while high - low > 1 {
                 if case let middle = (low + high) / 2, key.precedes(lowerBounds[middle]) { high = middle } else { low = (low + high) / 2 }
             }

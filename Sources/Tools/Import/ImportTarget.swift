@@ -54,7 +54,7 @@ package final class ImportTarget {
     func keyInEachShard(named name: Bytes) -> [Bytes] {
         cluster.owners.map(\.keys).map { range in
             // The shard also has to own every key that begins with this one.
-            let key: Bytes = range.lower + name
+            let key = range.lower + name
             return range.contains(key) && range.upper?.starts(with: key) != true ? key : range.lower + [0] + name
         }
     }
@@ -79,14 +79,14 @@ package final class ImportTarget {
     }
 
     static func bytes(of requests: [[Bytes]], in database: Database) -> Bytes {
-        var bytes: Bytes = Reply.request(["SELECT", String(database.number)])
+        var bytes = Reply.request(["SELECT", String(database.number)])
         for words in requests { bytes += Reply.strings(words).bytes(as: .resp2) }
         return bytes
     }
 
     /// Reads the replies to `count` requests that `bytes(of:in:)` encoded. Throws if one of them is a transient error.
     func replies(_ count: Int, from client: NodeClient, seconds: Int? = nil) throws -> [Reply] {
-        let all: [Reply] = try (0...count).map { _ in try client.reply(by: .now() + .seconds(seconds ?? replySeconds)) }
+        let all = try (0...count).map { _ in try client.reply(by: .now() + .seconds(seconds ?? replySeconds)) }
         let errors = all.compactMap(\.errorText).map(QueryError.init(reply:))
         if let error = errors.first(where: { $0.code == .indeterminate }) { throw error }
         for error in errors {
@@ -100,7 +100,7 @@ package final class ImportTarget {
 
     /// Sends the requests once, without retrying.
     func attempt(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
-        let client: NodeClient = try client(0)
+        let client = try client(0)
         client.send(Self.bytes(of: requests, in: database))
         return try replies(requests.count, from: client)
     }
@@ -111,7 +111,7 @@ package final class ImportTarget {
     /// Sends requests that no marker guards. An unknown outcome is fatal instead of causing a failover, since the node could still execute
     /// them after later writes through another node.
     func attemptWithoutLeaving(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
-        let client: NodeClient = try client(0)
+        let client = try client(0)
         client.send(Self.bytes(of: requests, in: database))
         do { return try replies(requests.count, from: client, seconds: max(waitSeconds, replySeconds)) } catch let error as QueryError
             where !error.isAnswer || error.code == .indeterminate
@@ -143,7 +143,7 @@ package final class ImportTarget {
         let deadline = Deadline(Double(waitSeconds))
         while deadline.pause(milliseconds: 100) {
             clients = []
-            let addresses: [Address] = ((try? Address(text: access.endpoint)).map { [$0] } ?? []) + cluster.nodes.map(\.client)
+            let addresses = ((try? Address(text: access.endpoint)).map { [$0] } ?? []) + cluster.nodes.map(\.client)
             failureCount += 1
             address = addresses[failureCount % addresses.count]
             do {
@@ -166,7 +166,7 @@ package final class ImportTarget {
     /// The databases that have keys, and how many.
     func sizes() throws -> [(database: Database, count: Int64)] {
         try Database.all.compactMap { database in
-            let reply: Reply = try ask([[Bytes(word: "DBSIZE")]], in: database)[0]
+            let reply = try ask([[Bytes(word: "DBSIZE")]], in: database)[0]
             guard case .integer(let count) = reply else { throw ExitFailure.unavailable("DBSIZE is answered with \(reply)") }
             return count > 0 ? (database, count) : nil
         }
@@ -175,17 +175,17 @@ package final class ImportTarget {
     /// Calls `body` with batches of key names, by database. The names are sorted, so that a batch touches few pages of a table.
     static func forEachPage(of keys: [Key], _ body: (_ names: [Bytes], Database) throws -> Void) throws {
         for (database, keys) in Dictionary(grouping: keys, by: Database.init(of:)) {
-            let names: [Bytes] = keys.map(Database.name).sorted { $0.precedes($1) }
+            let names = keys.map(Database.name).sorted { $0.precedes($1) }
             for start in stride(from: 0, to: names.count, by: 1000) { try body(Array(names[start...].prefix(1000)), database) }
         }
     }
 
     func forEachPageOfKeys(in database: Database, type: String? = nil, pattern: Bytes? = nil, _ body: ([Bytes]) throws -> Void) throws {
-        var options: [Bytes] = (["COUNT", "2000"] + (type.map { ["TYPE", $0] } ?? [])).map(Bytes.init(word:))
+        var options = (["COUNT", "2000"] + (type.map { ["TYPE", $0] } ?? [])).map(Bytes.init(word:))
         if let pattern { options += [Bytes(word: "MATCH"), pattern] }
         var cursor = Bytes(word: 0)
         repeat {
-            let reply: Reply = try ask([[Bytes(word: "SCAN"), cursor] + options], in: database)[0]
+            let reply = try ask([[Bytes(word: "SCAN"), cursor] + options], in: database)[0]
             guard reply.items.count == 2, let next = reply.items[0].bulk else {
                 throw ExitFailure.unavailable("SCAN is answered with \(reply). Run the command again to go on")
             }

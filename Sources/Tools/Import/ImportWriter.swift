@@ -69,7 +69,7 @@ final class ImportWriter {
     }
 
     private var allLanes: [Lane] {
-        let databases: [Database] = Database.all.filter { state.databases.contains($0.number) }
+        let databases = Database.all.filter { state.databases.contains($0.number) }
         return state.layouts.enumerated().flatMap { index, layout in
             layout.markers.indices.flatMap { shard in databases.map { Lane(layout: index, shard: shard, database: $0) } }
         }
@@ -132,7 +132,7 @@ final class ImportWriter {
 
     func add(_ request: ImportRequest) throws {
         guard request.position > state.done else { return }
-        let byteCount: Int = request.byteCount
+        let byteCount = request.byteCount
         if request.kind != .usual || size.words + request.words.count > Self.wordsMax || size.bytes + byteCount > Self.bytesMax {
             try flush()
         }
@@ -155,7 +155,7 @@ final class ImportWriter {
             markers = markers.filter { request.words[0].uppercasedText == "FLUSHDB" && $0.key.database != request.database }
         }
         try save()
-        let error: String? = try target.askWithoutLeaving(request.words, in: request.database).errorText
+        let error = try target.askWithoutLeaving(request.words, in: request.database).errorText
         if let error, !error.contains("Library not found") { try refuse(request.subject, error) }
         if deletesKeys { try claimBand() }
         try reached(request.position, database: Int64(request.database.number))
@@ -165,7 +165,7 @@ final class ImportWriter {
     func flush() throws {
         try reviewTimes()
         guard let last = batch.last else { return }
-        var requests: [ImportRequest] = exchange(&batch, with: [])
+        var requests = exchange(&batch, with: [])
         size = (0, 0)
         try watch?.note(&requests, of: self)
         try write(requests)
@@ -175,9 +175,9 @@ final class ImportWriter {
 
     /// Sends requests immediately, ahead of those that `add` has collected.
     func write(_ requests: [ImportRequest]) throws {
-        var rest: [ImportRequest] = requests
+        var rest = requests
         var uncertain: [Lane] = []
-        var splitCount: Int = 0
+        var splitCount = 0
         while case let refusal = try target.retrying({ (isRetry) -> Refusal? in
             if isRetry { try fence(uncertain) }
             rest.removeAll(where: isDone)
@@ -202,7 +202,7 @@ final class ImportWriter {
 
     /// The lanes of the requests that span shards. They share one transaction, since separate ones would not keep the order.
     private func joinedLanes(of requests: [ImportRequest]) -> Set<Lane> {
-        let layout: Int = state.layouts.count - 1
+        let layout = state.layouts.count - 1
         var joined: Set<Lane> = []
         for request in requests where !request.otherKeys.isEmpty {
             let shards = Set<Int>(request.storedKeys.map(state.layouts[layout].shard))
@@ -212,13 +212,13 @@ final class ImportWriter {
     }
 
     private func transactions(of requests: [ImportRequest]) -> [Transaction] {
-        let joined: Set<Lane> = joinedLanes(of: requests)
-        let firstJoined: [Database: Lane] = Dictionary(joined.map { ($0.database, $0) }) { first, _ in first }
+        let joined = joinedLanes(of: requests)
+        let firstJoined = Dictionary(joined.map { ($0.database, $0) }) { first, _ in first }
         func owner(of lane: Lane) -> Lane { joined.contains(lane) ? firstJoined[lane.database] ?? lane : lane }
         var transactions: [Lane: Transaction] = [:]
         var ends: [Lane: ImportPosition] = [:]
         for request in requests {
-            let lane: Lane = lane(of: request, layout: state.layouts.count - 1)
+            let lane = lane(of: request, layout: state.layouts.count - 1)
             transactions[owner(of: lane), default: Transaction(database: lane.database)].requests.append(request)
             ends[lane] = request.position
         }
@@ -231,7 +231,7 @@ final class ImportWriter {
             let wave: [(transaction: Transaction, client: NodeClient)] =
                 try transactions[start...].prefix(Self.connectionsMax).enumerated().map { ($1, try target.client($0)) }
             for (transaction, client) in wave {
-                let watch: [Bytes] = [Bytes(word: "WATCH")] + transaction.marks.map { marker($0.lane) }
+                let watch = [Bytes(word: "WATCH")] + transaction.marks.map { marker($0.lane) }
                 client.send(ImportTarget.bytes(of: [watch], in: transaction.database))
             }
             // Wait for the reply to `WATCH` before sending the transaction. A delayed `WATCH` would miss the fence.
@@ -242,7 +242,7 @@ final class ImportWriter {
             for (transaction, client) in wave { client.send(ImportTarget.bytes(of: commands(of: transaction), in: transaction.database)) }
             var refusal: Refusal?
             for (transaction, client) in wave {
-                let replies: [Reply] = try target.replies(transaction.requests.count + 2 * transaction.marks.count + 2, from: client)
+                let replies = try target.replies(transaction.requests.count + 2 * transaction.marks.count + 2, from: client)
                 refusal = try take(replies, to: transaction, &splitCount) ?? refusal
             }
             if let refusal { return refusal }
@@ -251,14 +251,14 @@ final class ImportWriter {
     }
 
     private func commands(of transaction: Transaction) -> [[Bytes]] {
-        var commands: [[Bytes]] = [[Bytes(word: "MULTI")]] + transaction.requests.map(\.sentWords)
+        var commands = [[Bytes(word: "MULTI")]] + transaction.requests.map(\.sentWords)
         commands += transaction.marks.map { position($0.lane) }
         commands += transaction.marks.map { [Bytes(word: "HSET"), marker($0.lane), Bytes(word: "position"), $0.position.text] }
         return commands + [[Bytes(word: "EXEC")]]
     }
 
     private func take(_ replies: [Reply], to transaction: Transaction, _ splitCount: inout Int) throws -> Refusal? {
-        let requests: [ImportRequest] = transaction.requests
+        let requests = transaction.requests
         if case .array(let results)? = replies.last {
             for (mark, former) in zip(transaction.marks, results.dropFirst(requests.count)) { try note(former, of: mark.lane) }
             for mark in transaction.marks { markers[mark.lane] = mark.position }
@@ -288,11 +288,11 @@ final class ImportWriter {
 
     /// Saves the state before requests are sent. It has to name every marker before that is written, and record that times are held.
     private func prepare(for requests: [ImportRequest]) throws {
-        let before: ImportState = state
-        let shards: [ShardDescription] = target.cluster.owners
+        let before = state
+        let shards = target.cluster.owners
         if state.layouts.last?.lowerBounds != shards.map(\.keys.lower) {
             let name = Bytes(word: "\(Self.markerName)\(state.id):\(state.layouts.count)")
-            let markers: [Bytes] = target.keyInEachShard(named: name)
+            let markers = target.keyInEachShard(named: name)
             state.layouts.append(ImportState.Layout(lowerBounds: shards.map(\.keys.lower), markers: markers))
         }
         for request in requests { state.databases.insert(request.database.number) }
@@ -304,9 +304,9 @@ final class ImportWriter {
 
     private func fence(_ lanes: [Lane]) throws {
         for (database, lanes) in Dictionary(grouping: lanes, by: \.database) {
-            let fences: [[Bytes]] = lanes.map { [Bytes(word: "HINCRBY"), marker($0), Bytes(word: "fence"), Bytes(word: 1)] }
-            let reads: [[Bytes]] = lanes.map(position)
-            let replies: [Reply] = try target.attempt(fences + reads, in: database)
+            let fences = lanes.map { [Bytes(word: "HINCRBY"), marker($0), Bytes(word: "fence"), Bytes(word: 1)] }
+            let reads = lanes.map(position)
+            let replies = try target.attempt(fences + reads, in: database)
             if let error = replies.lazy.compactMap(\.errorText).first { throw QueryError(reply: error) }
             for (lane, reply) in zip(lanes, replies[lanes.count...]) { try note(reply, of: lane) }
         }
@@ -316,7 +316,7 @@ final class ImportWriter {
 
     /// Records the position that was read from a lane's marker. A marker never moves backwards, so it throws if this one has.
     private func note(_ reply: Reply, of lane: Lane) throws {
-        let position: ImportPosition? = reply.bulk.flatMap(ImportPosition.init(text:))
+        let position = reply.bulk.flatMap(ImportPosition.init(text:))
         guard let known = markers[lane], position.map({ $0 < known }) ?? true else { return markers[lane] = position }
         state.hasLostKeys = true
         try save()

@@ -69,7 +69,7 @@ final class PrimaryGroup: Sendable {
     func run() throws -> Int {
         for _ in 0..<count { start.signal() }
         while true {
-            let counts: [Int] = try progress.withLock { $0.results }.map { try $0.get() }
+            let counts = try progress.withLock { $0.results }.map { try $0.get() }
             if counts.count == count { return counts.reduce(0, +) }
             changes.wait()
         }

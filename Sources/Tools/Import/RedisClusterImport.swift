@@ -83,7 +83,7 @@ struct RedisClusterImport {
 
     /// The folders of the primaries.
     static func parts(of folder: ImportFolder) throws -> [ImportFolder] {
-        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? []
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? []
         return try names.filter { $0.hasPrefix(prefix) }.sorted().map { try ImportFolder("\(folder.path)/\($0)") }
     }
 
@@ -110,7 +110,7 @@ struct RedisClusterImport {
         }
         if isNew, options.flushes { try target.deleteEverything() }
         try OutputFile.write(JSONText.of(record), to: folder.primariesPath)
-        let skippedCount: Int = try group.run()
+        let skippedCount = try group.run()
         record.isFinished = true
         try OutputFile.write(JSONText.of(record), to: folder.primariesPath)
         // If another process requested the cut-over, keep the folder: that process reads the result from it.
@@ -122,11 +122,11 @@ struct RedisClusterImport {
     }
 
     private func start(_ member: PrimaryGroup.Member, _ server: SourceServer) {
-        var own: ImportOptions = options
+        var own = options
         own.flushes = false
         own.merges = true
         if isEnding { own.isWithoutSource = true }
-        let path: String = "\(folder.path)/\(Self.prefix)\(record.primaries[member.index].slots.first?.lowerBound ?? 0)"
+        let path = "\(folder.path)/\(Self.prefix)\(record.primaries[member.index].slots.first?.lowerBound ?? 0)"
         Thread.detachNewThread { [own, access = target.access, waitSeconds = target.waitSeconds] in
             StandardOutput.$prefix.withValue("\(server.address): ") {
                 member.end(

@@ -31,7 +31,7 @@ final class ReplicaLink: Sendable {
     }
 
     private func run(_ stream: ReplicationStream?) {
-        var first: ReplicationStream? = stream
+        var first = stream
         _ = Deadline(nil).wait(pollMilliseconds: 500) {
             do { while true { try receive(from: first.take() ?? resumed()) } } catch {
                 status.withLock { if let failure = error as? ExitFailure { $0.failure = failure } else { $0.trouble = "\(error)" } }
@@ -42,7 +42,7 @@ final class ReplicaLink: Sendable {
 
     private func resumed() throws -> ReplicationStream {
         do { return try resumed(at: server) } catch {
-            let known: Status = status.withLock { $0 }
+            let known = status.withLock { $0 }
             guard let promoted = known.replicas.first(where: { $0.failoverOffset(of: known.replication.id) != nil }) else { throw error }
             // Unless the source's own error is final, keep retrying: it may come back with the changes that this replica lacks.
             do { return try resumed(at: promoted) } catch let refusal {
@@ -52,8 +52,8 @@ final class ReplicaLink: Sendable {
     }
 
     private func resumed(at server: SourceServer) throws -> ReplicationStream {
-        let replication: ImportState.Replication = status.withLock { $0.replication }
-        var next: Int = replication.offset + spool.end + 1
+        let replication = status.withLock { $0.replication }
+        var next = replication.offset + spool.end + 1
         let advice: String =
             "Keep what has come with --cut-over --without-source. If the source still has its data, you can \(ImportState.beginAnew)"
         if let offset = server.failoverOffset(of: replication.id), 0..<next ~= offset {
@@ -70,7 +70,7 @@ final class ReplicaLink: Sendable {
                 "\(server.address) no longer has the changes that the import lacks: it has restarted, or its repl-backlog-size is too small. "
                     + advice)
         }
-        let id: String = answer.count > 1 ? String(answer[1]) : replication.id
+        let id = answer.count > 1 ? String(answer[1]) : replication.id
         let origin = ImportState.Replication(id: id, offset: next - 1 - spool.end)
         if origin != replication { try spool.save(origin: origin) }
         status.withLock { status in
@@ -106,7 +106,7 @@ final class ReplicaLink: Sendable {
                 // A replica leaves the list when it is promoted, which may be before the connection ends.
                 if let replicas = try? server.replicas() {
                     status.withLock { status in
-                        let former: [SourceServer] = status.replicas.filter { old in !replicas.contains { $0.address == old.address } }
+                        let former = status.replicas.filter { old in !replicas.contains { $0.address == old.address } }
                         status.replicas = replicas + former.prefix(4)
                     }
                 }

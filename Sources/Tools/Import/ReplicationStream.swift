@@ -13,7 +13,7 @@ final class ReplicationStream: Sendable {
 
     /// The next received bytes. Nil if none arrive in time.
     func bytes(within time: DispatchTimeInterval) throws(QueryError) -> Bytes? {
-        let early: Bytes = pending.withLock { exchange(&$0, with: []) }
+        let early = pending.withLock { exchange(&$0, with: []) }
         return early.isEmpty ? try client.receive(by: .now() + time) : early
     }
 
@@ -37,7 +37,7 @@ final class ReplicationStream: Sendable {
 
     /// Passes the snapshot's bytes to `take`. A snapshot is preceded by its length, or with diskless replication ends with a delimiter.
     func readSnapshot(_ take: (Bytes) throws -> Void) throws {
-        let header: String = try line()
+        let header = try line()
         if header.hasPrefix("$EOF:") {
             let mark = Bytes(header.utf8.dropFirst(5))
             var held: Bytes = []
@@ -50,7 +50,7 @@ final class ReplicationStream: Sendable {
         }
         guard header.hasPrefix("$"), var left = Int(header.dropFirst()), left >= 0 else { throw QueryError("it answers '\(header)'") }
         while left > 0 {
-            let bytes: Bytes = try bytes()
+            let bytes = try bytes()
             try take(Bytes(bytes.prefix(left)))
             pending.withLock { $0 = Bytes(bytes.dropFirst(left)) }
             left -= min(left, bytes.count)

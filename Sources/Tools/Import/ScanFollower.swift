@@ -15,9 +15,9 @@ struct ScanFollower {
         let writeMark: String?
 
         init(_ server: SourceServer) {
-            let fields: [String: String] = (try? server.info("persistence")) ?? [:]
+            let fields = (try? server.info("persistence")) ?? [:]
             // A proxy may always answer 0.
-            let count: String = fields["rdb_changes_since_last_save"] ?? "0"
+            let count = fields["rdb_changes_since_last_save"] ?? "0"
             writeMark = count == "0" ? nil : "\(count) since \(fields["rdb_last_save_time"] ?? "")"
         }
     }
@@ -44,9 +44,9 @@ struct ScanFollower {
     /// run's first scan.
     func follow(_ cutOver: CutOver, first: Start?) throws {
         var digests = try SourceDigests(path: folder.digestsPath(ofScan: scanCount))
-        var writeMark: String? = first?.writeMark
+        var writeMark = first?.writeMark
         var schedule = ScanSchedule(at: .now)
-        var busyRounds: Int = 0
+        var busyRounds = 0
         while true {
             var isWanted = false
             _ = Deadline(nil).wait(pollMilliseconds: 50) {
@@ -55,7 +55,7 @@ struct ScanFollower {
                 return schedule.isPollDue(at: .now, isCuttingOver: isWanted)
             }
             let start = Start(server)
-            var isQuiet: Bool = writeMark != nil && start.writeMark == writeMark
+            var isQuiet = writeMark != nil && start.writeMark == writeMark
             do {
                 if !isQuiet, isWanted || start.writeMark != writeMark || schedule.isScanDue(at: start.time) {
                     let scan = try SourceScan(server, since: digests, to: folder.snapshotPath)
@@ -86,7 +86,7 @@ struct ScanFollower {
 
     private func write(_ scan: SourceScan, begunAt start: ContinuousClock.Instant) throws {
         try checkSlots()
-        let number: Int = scanCount + 1
+        let number = scanCount + 1
         try scan.found.save(to: folder.digestsPath(ofScan: number))
         writer.state.scanCount = number
         try writer.save()

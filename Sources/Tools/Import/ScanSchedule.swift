@@ -22,7 +22,7 @@ package struct ScanSchedule {
     }
 
     package func isPollDue(at now: Instant, isCuttingOver: Bool) -> Bool {
-        let rest: Duration = max(scanDuration * Self.restFactor, min((polledAt - changedAt) / 4, Self.pollIntervalMax))
+        let rest = max(scanDuration * Self.restFactor, min((polledAt - changedAt) / 4, Self.pollIntervalMax))
         return now - polledAt >= max(isCuttingOver ? .zero : rest, Self.pollIntervalMin)
     }
 

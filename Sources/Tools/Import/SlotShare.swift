@@ -26,7 +26,7 @@ struct SlotShare: Codable, Hashable {
 
     /// Each line is `id host:port@bus,hostname flags primary ping pong epoch link slots…`. A migrating slot is in brackets.
     init?(nodes text: String) {
-        let lines: [[Substring]] = text.split(whereSeparator: \.isNewline).map { $0.split(separator: " ") }
+        let lines = text.split(whereSeparator: \.isNewline).map { $0.split(separator: " ") }
         guard lines.allSatisfy({ $0.count >= 8 }), let own = lines.first(where: { $0[2].split(separator: ",").contains("myself") }) else {
             return nil
         }
@@ -34,11 +34,11 @@ struct SlotShare: Codable, Hashable {
         nodes = lines.map { String($0[0]) }
         isMigrating = own[8...].contains { $0.hasPrefix("[") }
         for line in lines {
-            let words: [Substring] = line[8...].filter { !$0.hasPrefix("[") }
-            let ranges: [ClosedRange<Int>] = words.compactMap(Self.range)
+            let words = line[8...].filter { !$0.hasPrefix("[") }
+            let ranges = words.compactMap(Self.range)
             guard ranges.count == words.count else { return nil }
             guard !ranges.isEmpty else { continue }
-            let hostname: Substring? = line[1].split(separator: ",").dropFirst().first { !$0.contains("=") }
+            let hostname = line[1].split(separator: ",").dropFirst().first { !$0.contains("=") }
             let primary = Primary(
                 address: String(line[1].prefix { $0 != "@" }), slots: ranges, hostname: hostname.map(String.init))
             if line[0] == own[0] || line[0] == own[3] {
@@ -51,7 +51,7 @@ struct SlotShare: Codable, Hashable {
     }
 
     private static func range(_ word: Substring) -> ClosedRange<Int>? {
-        let ends: [Int?] = word.split(separator: "-").map { Int($0) }
+        let ends = word.split(separator: "-").map { Int($0) }
         guard case let first?? = ends.first, case let last?? = ends.last, first <= last, last < HashSlot.count else { return nil }
         return first...last
     }

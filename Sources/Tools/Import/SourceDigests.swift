@@ -27,7 +27,7 @@ struct SourceDigests {
     }
 
     init(path: String) throws(ExitFailure) {
-        let data: Data = FileManager.default.contents(atPath: path) ?? Data()
+        let data = FileManager.default.contents(atPath: path) ?? Data()
         do { try data.withUnsafeBytes { try read($0) } } catch {
             throw .inputOutput("\(path) is missing or damaged: \(ImportState.beginAnew)")
         }
@@ -38,12 +38,12 @@ struct SourceDigests {
         runID = try reader.readCounted()
         clientID = try reader.read()
         for _ in 0..<(try reader.readVarint()) {
-            let name: Bytes = try reader.readCounted()
+            let name = try reader.readCounted()
             libraries[name] = try reader.readCounted()
         }
         for _ in 0..<(try reader.readVarint()) {
-            let database: UInt64 = try reader.readVarint()
-            let name: Bytes = try reader.readCounted()
+            let database = try reader.readVarint()
+            let name = try reader.readCounted()
             databases[database, default: [:]][name] = try Digest(checksum: reader.read(), expiresAt: reader.read())
         }
         try reader.finish()

@@ -24,9 +24,9 @@ final class SourceFile: RDBSource {
     /// `name` is what messages call it.
     init(_ path: String, name: String? = nil) throws(ExitFailure) {
         // Without `O_NONBLOCK`, opening a pipe would block.
-        let descriptor: Int32 = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw OutputFile.failure("open", path) }
-        var status: stat = stat()
+        var status = stat()
         guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
             close(descriptor)
             throw .usage("\(path) is not a regular file: an import reads its source twice, so save it as a file first")
@@ -42,7 +42,7 @@ final class SourceFile: RDBSource {
     func bytes(at offset: Int, count: Int) throws -> Bytes {
         try Bytes(unsafeUninitializedCapacity: count) { buffer, filled in
             while filled < count {
-                let more: Int = pread(descriptor, buffer.baseAddress.map { $0 + filled }, count - filled, offset + filled)
+                let more = pread(descriptor, buffer.baseAddress.map { $0 + filled }, count - filled, offset + filled)
                 guard more != 0 else { throw ExitFailure.inputOutput("\(name) has shrunk while it was read: import a copy of it") }
                 guard more > 0 else { throw OutputFile.failure("read", name) }
                 filled += more
@@ -58,7 +58,7 @@ final class SourceFile: RDBSource {
         do {
             var reader = try RDBFileReader(self)
             while case let offset = reader.offset, let item = try reader.next() { try body(item, offset, &reader) }
-            let end: Int = reader.offset + (reader.version >= 5 ? 8 : 0)
+            let end = reader.offset + (reader.version >= 5 ? 8 : 0)
             streamDatabase = reader.streamDatabase
             if verifies { try reader.verifyChecksum() }
             return end
@@ -82,9 +82,9 @@ final class SourceFile: RDBSource {
         guard FileManager.default.fileExists(atPath: path) else {
             throw ExitFailure.inputOutput("\(path) is not there: name an RDB file, an AOF, or a running server as redis://HOST:PORT")
         }
-        var manifest: String = path
+        var manifest = path
         if let names = try? FileManager.default.contentsOfDirectory(atPath: path) {
-            let found: [String] = names.filter { $0.hasSuffix(".manifest") && !$0.hasPrefix("temp-") && !MacMetadata.matches($0) }
+            let found = names.filter { $0.hasSuffix(".manifest") && !$0.hasPrefix("temp-") && !MacMetadata.matches($0) }
             if found.isEmpty, let inner = ["appendonlydir", "dump.rdb"].first(where: names.contains) {
                 throw ExitFailure.usage(
                     "\(path) is a directory without an AOF's manifest: name \(path)/\(inner), if that is the current data")
@@ -96,15 +96,15 @@ final class SourceFile: RDBSource {
             manifest = "\(path)/\(found[0])"
         }
         guard manifest.hasSuffix(".manifest") else { return [try single(path)] }
-        let folder: String = URL(fileURLWithPath: manifest).deletingLastPathComponent().path
-        let files: [SourceFile] = try names(inManifest: manifest).map { try SourceFile("\(folder)/\($0)") }
+        let folder = URL(fileURLWithPath: manifest).deletingLastPathComponent().path
+        let files = try names(inManifest: manifest).map { try SourceFile("\(folder)/\($0)") }
         for file in files.dropLast() { file.isLast = false }
         return files
     }
 
     private static func single(_ path: String) throws -> SourceFile {
         let file = try SourceFile(path)
-        let start: Bytes = try file.bytes(at: 0, count: min(file.byteCount, 4))
+        let start = try file.bytes(at: 0, count: min(file.byteCount, 4))
         guard try !file.hasSnapshot, start.first != UInt8(ascii: "*"), !start.starts(with: "#TS:".utf8) else { return file }
         let isPacked: Bool = [[0x1F, 0x8B], [0x28, 0xB5], [0xFD, 0x37], Bytes("PK".utf8), Bytes("BZh".utf8)].contains {
             start.starts(with: $0)
@@ -119,14 +119,14 @@ final class SourceFile: RDBSource {
         do { text = try FileText.read(path) } catch { throw ExitFailure.inputOutput("\(error)") }
         var files: [(name: String, kind: String)] = []
         for line in text.split(whereSeparator: \.isNewline) where !line.hasPrefix("#") {
-            let words: [String] = CommandReader.words(ofLine: line) ?? []
-            let pairs: [(String, String)] = stride(from: 1, to: words.count, by: 2).map { (words[$0 - 1].lowercased(), words[$0]) }
+            let words = CommandReader.words(ofLine: line) ?? []
+            let pairs = stride(from: 1, to: words.count, by: 2).map { (words[$0 - 1].lowercased(), words[$0]) }
             guard let name = pairs.first(where: { $0.0 == "file" })?.1, let kind = pairs.first(where: { $0.0 == "type" })?.1,
                 ["b", "i", "h"].contains(kind), !name.contains("/")
             else { throw ExitFailure.inputOutput("\(path) is damaged: '\(line.prefix(80))' does not name a file and its type") }
             files.append((name, kind))
         }
-        let names: [String] = ["b", "i"].flatMap { kind in files.filter { $0.kind == kind }.map(\.name) }
+        let names = ["b", "i"].flatMap { kind in files.filter { $0.kind == kind }.map(\.name) }
         guard !names.isEmpty else { throw ExitFailure.inputOutput("\(path) names no file") }
         return names
     }

@@ -43,14 +43,14 @@ final class SourceScan {
         client = try server.connect()
         found.runID = Bytes(word: try server.info("server")["run_id"] ?? "")
         // No ACL rule forbids `HELLO`.
-        let hello: [Reply] = try client.askIfAllowed(["HELLO", "2"])?.items ?? []
+        let hello = try client.askIfAllowed(["HELLO", "2"])?.items ?? []
         if case .integer(let id)? = hello.drop(while: { $0.text != "id" }).dropFirst().first { found.clientID = id }
         // A replica in a Redis Cluster would redirect each read.
         _ = try client.askIfAllowed(["READONLY"])
         let file = try OutputFile(path, mode: 0o600)
         try readDatabases(into: file)
         try readLibraries()
-        var writer: RDBFileWriter = self.writer.take() ?? RDBFileWriter(.common)
+        var writer = self.writer.take() ?? RDBFileWriter(.common)
         for (name, source) in found.libraries where earlier?.libraries[name] != source {
             writer.write(library: source)
             changeCount += 1
@@ -68,11 +68,11 @@ final class SourceScan {
     }
 
     private func readDatabases(into file: borrowing OutputFile) throws {
-        let listed: [UInt64] = try server.info("keyspace").keys.compactMap { $0.hasPrefix("db") ? UInt64($0.dropFirst(2)) : nil }
+        let listed = try server.info("keyspace").keys.compactMap { $0.hasPrefix("db") ? UInt64($0.dropFirst(2)) : nil }
         try read(0, into: file)
         // Without `INFO`, only a refused `SELECT` tells where the databases end.
         for database in listed.isEmpty ? Array(1..<1024) : listed.sorted() where database > 0 {
-            let reply: Reply = try replies(to: [[Bytes(word: "SELECT"), Bytes(word: database)]])[0]
+            let reply = try replies(to: [[Bytes(word: "SELECT"), Bytes(word: database)]])[0]
             if listed.isEmpty, let error = reply.errorText.map(QueryError.init(reply:)), error.isForbidden {
                 if earlier == nil, error.code == .noperm { printNow("can't see the databases from \(database) on: \(error)") }
                 return
@@ -83,11 +83,11 @@ final class SourceScan {
     }
 
     private func read(_ database: UInt64, into file: borrowing OutputFile) throws {
-        let names: [Bytes] = try names()
-        var rest: ArraySlice<Bytes> = names[...]
-        var count: Int = 1
+        let names = try names()
+        var rest = names[...]
+        var count = 1
         while !rest.isEmpty {
-            var byteCount: Int = 0
+            var byteCount = 0
             for round in try rounds(of: rest.prefix(count)) {
                 byteCount += try read(round, in: database)
                 try file.write(writer?.takeBytes() ?? [])
@@ -102,12 +102,12 @@ final class SourceScan {
     /// Splits the names into batches whose values fit one round trip.
     private func rounds(of names: ArraySlice<Bytes>) throws -> [ArraySlice<Bytes>] {
         guard canMeasure else { return [names] }
-        let command: [Bytes] = ["MEMORY", "USAGE"].map(Bytes.init(word:))
-        let sizes: [Reply] = try replies(to: names.map { command + [$0] })
+        let command = ["MEMORY", "USAGE"].map(Bytes.init(word:))
+        let sizes = try replies(to: names.map { command + [$0] })
         canMeasure = sizes[0].errorText == nil
         var rounds: [ArraySlice<Bytes>] = []
-        var start: Int = names.startIndex
-        var byteCount: Int = 0
+        var start = names.startIndex
+        var byteCount = 0
         for case (let index, .integer(let size)) in zip(names.indices, sizes) {
             if byteCount >= Self.roundBytes {
                 rounds.append(names[start..<index])
@@ -124,7 +124,7 @@ final class SourceScan {
         var names: Set<Bytes> = []
         var cursor = Bytes(word: 0)
         repeat {
-            let reply: Reply = try replies(to: [[Bytes(word: "SCAN"), cursor, Bytes(word: "COUNT"), Bytes(word: 2000)]])[0]
+            let reply = try replies(to: [[Bytes(word: "SCAN"), cursor, Bytes(word: "COUNT"), Bytes(word: 2000)]])[0]
             try require(reply, of: "SCAN")
             guard reply.items.count == 2, let next = reply.items[0].bulk else { throw QueryError("the answer to SCAN has an unknown form") }
             names.formUnion(reply.items[1].items.compactMap(\.bulk))
@@ -135,10 +135,10 @@ final class SourceScan {
 
     /// Reads the keys' values and expiry times. Returns the size of the payloads.
     private func read(_ names: ArraySlice<Bytes>, in database: UInt64) throws -> Int {
-        let timeCommand: String = hasExactTimes ? "PEXPIRETIME" : "PTTL"
-        let now: Int64 = ValueComparison.now
-        let requests: [[Bytes]] = [timeCommand, "DUMP"].map(Bytes.init(word:)).flatMap { command in names.map { [command, $0] } }
-        let replies: [Reply] = try replies(to: requests)
+        let timeCommand = hasExactTimes ? "PEXPIRETIME" : "PTTL"
+        let now = ValueComparison.now
+        let requests = [timeCommand, "DUMP"].map(Bytes.init(word:)).flatMap { command in names.map { [command, $0] } }
+        let replies = try replies(to: requests)
         if hasExactTimes, replies[0].errorText != nil {
             hasExactTimes = false
             return try read(names, in: database)
@@ -166,7 +166,7 @@ final class SourceScan {
     }
 
     private func readLibraries() throws {
-        let reply: Reply = try replies(to: [["FUNCTION", "LIST", "WITHCODE"].map(Bytes.init(word:))])[0]
+        let reply = try replies(to: [["FUNCTION", "LIST", "WITHCODE"].map(Bytes.init(word:))])[0]
         if let error = reply.errorText, QueryError(reply: error).isForbidden {
             if earlier == nil { printNow("can't see function libraries, if there are any: \(error)") }
             return found.libraries = earlier?.libraries ?? [:]
@@ -178,12 +178,12 @@ final class SourceScan {
     }
 
     private func deletions(since earlier: SourceDigests) throws -> Bytes {
-        let now: Int64 = ValueComparison.now
+        let now = ValueComparison.now
         var bytes: Bytes = []
-        var lostCount: Int = 0
+        var lostCount = 0
         for database in Database.all {
             let number = UInt64(database.number)
-            let gone: [Bytes: SourceDigests.Digest] = (earlier.databases[number] ?? [:]).filter { found.databases[number]?[$0.key] == nil }
+            let gone = (earlier.databases[number] ?? [:]).filter { found.databases[number]?[$0.key] == nil }
             bytes += ImportTarget.bytes(of: gone.keys.map { [Bytes(word: "DEL"), $0] }, in: database)
             lostCount += gone.values.count { $0.expiresAt < 0 || $0.expiresAt > now }
         }
@@ -192,7 +192,7 @@ final class SourceScan {
                 "\(server.address) has restarted, and lacks \(lostCount) of its \(earlier.keyCount) keys. "
                     + "Keep what has come with --cut-over --without-source, or \(ImportState.beginAnew)")
         }
-        let libraries: [Bytes] = earlier.libraries.keys.filter { found.libraries[$0] == nil }
+        let libraries = earlier.libraries.keys.filter { found.libraries[$0] == nil }
         changeCount += lostCount + libraries.count
         return bytes + ImportTarget.bytes(of: libraries.map { [Bytes(word: "FUNCTION"), Bytes(word: "DELETE"), $0] }, in: .first)
     }

@@ -23,7 +23,7 @@ package struct SourceServer: Sendable {
         else { throw .usage("--from: write redis://HOST:PORT or rediss://HOST:PORT, with USER@ before the host if there are users") }
         guard ["", "/", "/0"].contains(url.path) else { throw .usage("--from: all databases are imported, so name none after the port") }
         self.address = address
-        let user: String? = url.user?.isEmpty == false ? url.user : nil
+        let user = url.user?.isEmpty == false ? url.user : nil
         access = NodeAccess(
             endpoint: address.description, user: user, password: url.password ?? password ?? (user == nil ? nil : ""),
             authorityPath: authorityPath ?? (scheme.hasSuffix("ss") || scheme == "valkeys" ? Self.systemAuthorities : nil),
@@ -40,7 +40,7 @@ package struct SourceServer: Sendable {
         guard let colon = primary.address.lastIndex(of: ":"), let port = UInt16(primary.address[colon...].dropFirst()), port > 0 else {
             throw .unavailable("\(address) knows no address for a primary of its Redis Cluster: see CLUSTER NODES")
         }
-        let host: String = (access.authorityPath == nil ? nil : primary.hostname) ?? String(primary.address[..<colon])
+        let host = (access.authorityPath == nil ? nil : primary.hostname) ?? String(primary.address[..<colon])
         return SourceServer(Address(host: host.isEmpty ? address.host : host, port: Int(port)), access)
     }
 
@@ -59,8 +59,8 @@ package struct SourceServer: Sendable {
 
     /// The fields of one `INFO` section. Empty if the server forbids `INFO`.
     func info(_ section: String) throws(QueryError) -> [String: String] {
-        let lines: [Substring] = try connect().askIfAllowed(["INFO", section])?.text?.split(whereSeparator: \.isNewline) ?? []
-        let pairs: [[Substring]] = lines.map { $0.split(separator: ":", maxSplits: 1) }.filter { $0.count == 2 }
+        let lines = try connect().askIfAllowed(["INFO", section])?.text?.split(whereSeparator: \.isNewline) ?? []
+        let pairs = lines.map { $0.split(separator: ":", maxSplits: 1) }.filter { $0.count == 2 }
         return Dictionary(pairs.map { (String($0[0]), String($0[1])) }) { $1 }
     }
 
@@ -69,7 +69,7 @@ package struct SourceServer: Sendable {
 
     /// The server's primary. Nil unless the server is a replica that is connected to it.
     private func primary() throws(QueryError) -> SourceServer? {
-        let fields: [String: String] = try info("replication")
+        let fields = try info("replication")
         guard fields["master_link_status"] == "up", let host = fields["master_host"], let port = UInt16(fields["master_port"] ?? "")
         else { return nil }
         return SourceServer(Address(host: host, port: Int(port)), access)
@@ -78,7 +78,7 @@ package struct SourceServer: Sendable {
     /// The replicas that listen on a port. Each has a field such as `slave0:ip=10.0.0.2,port=6379,state=online`.
     func replicas() throws(QueryError) -> [SourceServer] {
         try info("replication").values.sorted().compactMap { line in
-            let words: [Substring] = line.split { $0 == "," || $0 == "=" }
+            let words = line.split { $0 == "," || $0 == "=" }
             guard words.count >= 4, words[0] == "ip", words[2] == "port", let port = UInt16(words[3]), port > 0 else { return nil }
             return SourceServer(Address(host: String(words[1]), port: Int(port)), access)
         }
@@ -86,7 +86,7 @@ package struct SourceServer: Sendable {
 
     /// Whether `id` is the server's replication ID, or was until a failover.
     func hasHistory(_ id: String) throws(QueryError) -> Bool {
-        let fields: [String: String] = try info("replication")
+        let fields = try info("replication")
         return fields["master_replid"] == id || fields["master_replid2"] == id
     }
 
@@ -98,10 +98,10 @@ package struct SourceServer: Sendable {
 
     /// How often the server, or its primary, has run `MIGRATE`. The replication stream shows a migration only as a deletion.
     func migrationCount() throws(QueryError) -> Int {
-        let primary: SourceServer? = try self.primary()
-        let fields: [String: String] = try (primary ?? self).info("commandstats")
+        let primary = try self.primary()
+        let fields = try (primary ?? self).info("commandstats")
         guard !fields.isEmpty else { throw QueryError("INFO has no counts of commands", .answer(nil)) }
-        let line: String = fields["cmdstat_migrate"] ?? ""
+        let line = fields["cmdstat_migrate"] ?? ""
         return Int(line.dropFirst("calls=".count).prefix(while: \.isNumber)) ?? 0
     }
 
@@ -127,7 +127,7 @@ package struct SourceServer: Sendable {
             throw .unavailable("the source can't be asked: \(error)")
         }
         do throws(QueryError) {
-            let text: String = try connect().ask(["CLUSTER", "NODES"], timeoutSeconds: 10).text ?? ""
+            let text = try connect().ask(["CLUSTER", "NODES"], timeoutSeconds: 10).text ?? ""
             guard let share = SlotShare(nodes: text) else { throw QueryError("the answer to CLUSTER NODES has an unknown form") }
             return share
         } catch {
@@ -137,14 +137,14 @@ package struct SourceServer: Sendable {
 
     /// Returns `INFO replication`. Throws for a replica that has lost its primary, since it is quiet even though clients write.
     @discardableResult func requireLink() throws(QueryError) -> [String: String] {
-        let fields: [String: String] = try info("replication")
+        let fields = try info("replication")
         guard fields["master_link_status"] != "down" else { throw QueryError("it is a replica that has lost its primary", .answer(nil)) }
         return fields
     }
 
     /// The server's replication ID and current offset.
     func replication() throws(QueryError) -> ImportState.Replication {
-        let fields: [String: String] = try requireLink()
+        let fields = try requireLink()
         guard let id = fields["master_replid"], let offset = fields["master_repl_offset"].flatMap({ Int($0) }) else {
             throw QueryError("INFO has no replication offset", .answer(nil))
         }
@@ -153,7 +153,7 @@ package struct SourceServer: Sendable {
 
     /// Sends `PSYNC`, and returns the words of its answer.
     func synchronize(id: String, from offset: Int) throws(QueryError) -> (stream: ReplicationStream, answer: [Substring]) {
-        let client: NodeClient = try connect()
+        let client = try connect()
         // Valkey sends the TTLs of hash fields only to a replica of version 9. Older servers refuse what they do not know.
         for options in [["capa", "eof", "capa", "psync2"], ["version", "9.1.0"]] {
             do throws(QueryError) { _ = try client.ask(["REPLCONF"] + options, timeoutSeconds: 10) } catch {
@@ -162,7 +162,7 @@ package struct SourceServer: Sendable {
         }
         client.send(Reply.request(["PSYNC", id, String(offset)]))
         let stream = ReplicationStream(client)
-        let line: String = try stream.line()
+        let line = try stream.line()
         guard line.hasPrefix("+") else {
             throw QueryError(reply: String(line.dropFirst()))
         }
@@ -178,7 +178,7 @@ package struct SourceServer: Sendable {
                 throw QueryError("PSYNC is answered with \(answer.joined(separator: " "))")
             }
             let file = try OutputFile(path, mode: 0o600)
-            var byteCount: Int = 0
+            var byteCount = 0
             try stream.readSnapshot {
                 try file.write($0)
                 byteCount += $0.count

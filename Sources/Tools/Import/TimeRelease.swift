@@ -44,9 +44,9 @@ struct TimeRelease {
 
     /// Releases the keys in `list`, or without one scans all keys.
     func run(_ list: ExpiryList?, progress: (_ keyCount: Int) -> Void) throws {
-        var keyCount: Int = 0
+        var keyCount = 0
         func releaseKeys(_ keys: [Bytes], in database: Database) throws {
-            let times: [Reply] = try target.ask(keys.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)
+            let times = try target.ask(keys.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)
             try release(zip(keys, times).filter { isHeld($0.1) }.map(\.0), in: database)
             keyCount += keys.count
             progress(keyCount)
@@ -65,7 +65,7 @@ struct TimeRelease {
     private func releaseFields(_ keys: [Bytes], in database: Database) throws {
         var cursors: [(key: Bytes, cursor: Bytes)] = try mayHoldFields(keys, in: database).map { ($0, Bytes(word: 0)) }
         while !cursors.isEmpty {
-            let replies: [Reply] = try run(Self.fieldsScript, in: database) { cursors.map { [Bytes(word: 1), $0.key, $0.cursor] } }
+            let replies = try run(Self.fieldsScript, in: database) { cursors.map { [Bytes(word: 1), $0.key, $0.cursor] } }
             cursors = zip(cursors, replies).map { ($0.key, $1.bulk ?? Bytes(word: 0)) }.filter { $0.cursor != Bytes(word: 0) }
         }
     }
@@ -77,24 +77,24 @@ struct TimeRelease {
 
     /// The hashes that may have held fields. It leaves out those that fit one `HSCAN` page and have none.
     private func mayHoldFields(_ keys: [Bytes], in database: Database) throws -> [Bytes] {
-        let options: [Bytes] = ["0", "COUNT", "200", "NOVALUES"].map(Bytes.init(word:))
-        let pages: [Reply] = try target.ask(keys.map { [Bytes(word: "HSCAN"), $0] + options }, in: database)
+        let options = ["0", "COUNT", "200", "NOVALUES"].map(Bytes.init(word:))
+        let pages = try target.ask(keys.map { [Bytes(word: "HSCAN"), $0] + options }, in: database)
         var large: [Bytes] = []
         var questions: [[Bytes]] = []
         for (key, page) in zip(keys, pages) {
-            let fields: [Bytes] = page.items.last?.items.compactMap(\.bulk) ?? []
+            let fields = page.items.last?.items.compactMap(\.bulk) ?? []
             if page.items.first?.bulk != Bytes(word: 0) {
                 large.append(key)
             } else if !fields.isEmpty {
                 questions.append([Bytes(word: "HPEXPIRETIME"), key, Bytes(word: "FIELDS"), Bytes(word: fields.count)] + fields)
             }
         }
-        let times: [Reply] = try target.ask(questions, in: database)
+        let times = try target.ask(questions, in: database)
         return large + zip(questions, times).filter { $0.1.errorText != nil || $0.1.items.contains(where: isHeld) }.map { $0.0[1] }
     }
 
     private func release(_ keys: [Bytes], in database: Database) throws {
-        let lengths: [Reply] = try target.ask(keys.map { [Bytes(word: "STRLEN"), $0] }, in: database)
+        let lengths = try target.ask(keys.map { [Bytes(word: "STRLEN"), $0] }, in: database)
         _ = try run(Self.keysScript, in: database) {
             Dictionary(grouping: zip(keys, lengths)) { target.cluster.ordinal(owning: database.stored($0.0)) }.values
                 .flatMap(Self.batches).map { [Bytes(word: $0.count)] + $0 }

@@ -45,7 +45,7 @@ struct ValueComparison {
             return [question("GET") { $0 == .bulk(value) || Self.countsAlike(value, $0.bulk) ? nil : "has another value" }]
         case .list(let items):
             lengthCommand = "LLEN"
-            let range: [Bytes] = [Bytes(word: count), Bytes(word: count + items.count - 1)]
+            let range = [Bytes(word: count), Bytes(word: count + items.count - 1)]
             return [expect(.array(items.map(Reply.bulk)), "LRANGE", range, else: "has other elements from index \(count) on")]
         case .set(let items):
             lengthCommand = "SCARD"
@@ -65,7 +65,7 @@ struct ValueComparison {
             fieldTimes += fields.compactMap(\.expiresAt).filter { 1...Self.now + 86_400_000 ~= $0 }
             return questions(about: fields)
         case .entries(let entries):
-            let range: [Bytes] = [(lastEntry?.next ?? .zero).text, entries[entries.count - 1].id.text]
+            let range = [(lastEntry?.next ?? .zero).text, entries[entries.count - 1].id.text]
             lastEntry = entries.last?.id
             let expected: [Reply] = entries.map { .array([.bulk($0.id.text), .array($0.fields.map(Reply.bulk))]) }
             return [expect(.array(expected), "XRANGE", range, else: "has other entries")]
@@ -83,12 +83,12 @@ struct ValueComparison {
     private func questions(about fields: [RDBValue.Field]) -> [Question] {
         func judge(_ text: String, _ isSame: @escaping (RDBValue.Field, Reply) -> Bool) -> (Reply) -> String? {
             { reply in
-                let now: Int64 = Self.now
-                let areSame: Bool = zip(fields, reply.items).allSatisfy { isSame($0, $1) || 1...now ~= $0.expiresAt ?? 0 }
+                let now = Self.now
+                let areSame = zip(fields, reply.items).allSatisfy { isSame($0, $1) || 1...now ~= $0.expiresAt ?? 0 }
                 return areSame && reply.items.count == fields.count ? nil : text
             }
         }
-        let names: [Bytes] = fields.map(\.name)
+        let names = fields.map(\.name)
         return [
             question("HMGET", names, judge: judge("has other fields") { $1 == .bulk($0.value) }),
             question(
@@ -117,7 +117,7 @@ struct ValueComparison {
             // The last page is short or empty, which shows that no more follow.
             for start in stride(from: 0, through: pending.count, by: RDBChunk.countMax) {
                 let page: [[Bytes?]] = pending[start...].prefix(RDBChunk.countMax).map { [$0.id.text, $0.consumer] }
-                let first: StreamID = start == 0 ? .zero : pending[start - 1].id.next ?? .last
+                let first = start == 0 ? .zero : pending[start - 1].id.next ?? .last
                 questions.append(
                     question("XPENDING", [group.name, first.text, Bytes(word: "+"), Bytes(word: RDBChunk.countMax)]) {
                         $0.items.map { $0.items.prefix(2).map(\.bulk) } == page ? nil : "has other pending entries"
@@ -137,7 +137,7 @@ struct ValueComparison {
     var lengthQuestion: Question? {
         lengthCommand.map { name in
             question(name) { [count, fieldTimes] reply in
-                let now: Int64 = Self.now
+                let now = Self.now
                 guard case .integer(let found) = reply else { return "has another type" }
                 return count - fieldTimes.count { $0 <= now }...count ~= Int(found) ? nil : "has \(counted(found, "element")), not \(count)"
             }
@@ -147,8 +147,8 @@ struct ValueComparison {
     /// The read that compares the expiry time. Its reply also shows whether the key exists.
     func expiryQuestion(_ expiresAt: Int64?) -> Question {
         question("PEXPIRETIME") { [self] reply in
-            let now: Int64 = Self.now
-            let isMissing: Bool = reply == .integer(-2)
+            let now = Self.now
+            let isMissing = reply == .integer(-2)
             if isMissing, fieldTimes.count(where: { $0 <= now }) == count { return nil }
             return isMissing ? "is missing" : isSame(expiresAt, reply) ? nil : "has another TTL"
         }

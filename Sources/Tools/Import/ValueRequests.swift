@@ -10,8 +10,8 @@ struct ValueRequests {
 
     /// Sends the commands. `read` yields the value's chunks, and runs twice for a stream. Without `replaces`, the key must not exist.
     func write(replaces: Bool, read: ((RDBChunk) throws -> Void) throws -> Void) throws {
-        var hasBegun: Bool = false
-        var isString: Bool = false
+        var hasBegun = false
+        var isString = false
         try withoutActuallyEscaping(read) { read in
             try read { chunk in
                 if case .string(let value) = chunk {
@@ -67,8 +67,8 @@ extension ArraySlice<Bytes> {
     /// Splits the words into slices of about the size of an `RDBChunk`, keeping each group of `groupCount` words together.
     func slices(groupCount: Int) -> [ArraySlice<Bytes>] {
         var slices: [ArraySlice<Bytes>] = []
-        var start: Int = startIndex
-        var byteCount: Int = 0
+        var start = startIndex
+        var byteCount = 0
         for index in stride(from: startIndex, to: endIndex, by: groupCount) {
             if byteCount >= RDBChunk.bytesMax || index - start >= groupCount * RDBChunk.countMax {
                 slices.append(self[start..<index])

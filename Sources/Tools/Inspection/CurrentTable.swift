@@ -98,19 +98,19 @@ final class CurrentTable {
     /// Catches up with a running node. Only chosen entries count, and the node soon records which those are.
     func follow(since start: ContinuousClock.Instant, avoidsCopy: Bool) throws {
         self.avoidsCopy = avoidsCopy
-        let firstChosen: Slot = chosenUpTo
+        let firstChosen = chosenUpTo
         guard !isCurrent, let directory = replica?.directory else { return }
         _ = try Deadline(nil).wait {
-            let waited: Duration = ContinuousClock.now - start
+            let waited = ContinuousClock.now - start
             // A snapshot may have replaced the table's file.
             let latest = try StoredReplica(directory: directory)
             replica = latest
             original = latest.tablePath
             if copy == nil { try readProgress() }
             chosenUpTo = max(loggedUpTo, latest.chosenUpTo)
-            let isCutOff: Bool = waited >= Self.contactWait && chosenUpTo == firstChosen && hasOverdueWrite
-            let isLate: Bool = isCutOff || waited >= Self.longestWait
-            let isQuicker: Bool = try !avoidsCopy && waited >= Self.quietWait && chosenUpTo >= goal && byteCount() <= Self.smallBytesMax
+            let isCutOff = waited >= Self.contactWait && chosenUpTo == firstChosen && hasOverdueWrite
+            let isLate = isCutOff || waited >= Self.longestWait
+            let isQuicker = try !avoidsCopy && waited >= Self.quietWait && chosenUpTo >= goal && byteCount() <= Self.smallBytesMax
             if !isCurrent, copy != nil || loggedUpTo < goal && (isQuicker || isLate) { try replay(through: chosenUpTo) }
             chosenUpTo = max(chosenUpTo, loggedUpTo)
             return isCurrent || isLate
@@ -153,7 +153,7 @@ final class CurrentTable {
         try changeCopy { table in
             let log = BackupLog(path: table.path + "-log", after: try table.appliedPosition().slot, environment: Self.environment)
             try replica.log.forEachEntryBatch(after: log.slotBeforeFirstEntry) { (entries) throws(StorageError) in
-                let next: Slot = log.lastSlot.next
+                let next = log.lastSlot.next
                 try log.append(entries.enumerated().prefix { $1.slot == next.advanced(by: $0) && $1.slot <= end }.map(\.element))
             }
             try table.rollForward(log, through: log.lastSlot)
@@ -165,7 +165,7 @@ final class CurrentTable {
     private func changeCopy(_ body: (BackupTable) throws -> Void) throws {
         guard blocker == nil else { return }
         do {
-            let table: BackupTable = try copy ?? BackupTable(path: scratch.path(forBytes: byteCount()), environment: Self.environment)
+            let table = try copy ?? BackupTable(path: scratch.path(forBytes: byteCount()), environment: Self.environment)
             if exchange(&copy, with: table) == nil { try table.copy(from: original) }
             try body(table)
         } catch let error as StorageError where error.kind == .full || error.kind == .inputOutput {
@@ -190,10 +190,10 @@ final class CurrentTable {
     /// A warning for each way in which the table lacks writes that may have been acknowledged.
     var gaps: [String] {
         var lines: [String] = []
-        let missing: [(slot: Slot, stamp: Stamp)] = tail.writes.filter { $0.slot > loggedUpTo }
+        let missing = tail.writes.filter { $0.slot > loggedUpTo }
         if let first = missing.first {
-            let time: String = Date(timeIntervalSince1970: Double(first.stamp.rawValue) / 1000).ISO8601Format()
-            let cause: String = blocker?.description ?? "this node does not know what slot \(loggedUpTo.next) has chosen; ask another node"
+            let time = Date(timeIntervalSince1970: Double(first.stamp.rawValue) / 1000).ISO8601Format()
+            let cause = blocker?.description ?? "this node does not know what slot \(loggedUpTo.next) has chosen; ask another node"
             lines.append("\(name) is \(counted(missing.count, "write")) behind its log, from \(time) on: \(cause)")
         } else if let blocker, hasUnfinishedCommand {
             lines.append("\(name) shows only a part of a long command: \(blocker)")
@@ -207,7 +207,7 @@ final class CurrentTable {
     /// A warning for each other way in which the table may differ from what the node had applied.
     func caveats() throws -> [String] {
         var lines: [String] = []
-        let uncertain: Int = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
+        let uncertain = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
         if uncertain > 0, try replica?.intersectsEveryQuorum(with: []) == false {
             lines.append(
                 "\(name) shows \(counted(uncertain, "write")) after slot \(chosenUpTo) that the cluster may not have chosen: this node stopped before it recorded that"

@@ -69,7 +69,7 @@ package struct DirectoryVerification {
     }
 
     private static func unreadableMap(in directory: String) -> [VerificationFinding] {
-        let path: String = "\(directory)/\(ReplicaPaths.mapFolder)"
+        let path = "\(directory)/\(ReplicaPaths.mapFolder)"
         guard access(path, R_OK | X_OK) != 0, errno == EACCES else { return [] }
         return [VerificationFinding(.unchecked, path, "only the node's user may read it: run this as that user")]
     }

@@ -41,7 +41,7 @@ struct LoggedWrites {
         case .removeExpired(let keys, _) where keys.contains { key == nil || Database.name(of: $0) == key }:
             return [Write(origin: origin, mutation: command.mutation)]
         case .shared(let shared):
-            let positions: [UInt32] = shared.writes.indices.map(UInt32.init)
+            let positions = shared.writes.indices.map(UInt32.init)
             return writes(
                 of: Transaction(conditions: [], commands: shared.writes.map { .mutation(.write($0)) }, positions: positions), origin)
         case .transaction(let transaction):

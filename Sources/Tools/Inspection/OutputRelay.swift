@@ -11,7 +11,7 @@ struct OutputRelay {
     /// Nil for a blocking pipe, whose reader reports its own errors, and for an interactive shell, which needs the terminal for line
     /// editing.
     static func ifNeeded(isInteractive: Bool) throws(ExitFailure) -> OutputRelay? {
-        let mayFailUnseen: Bool = lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0 || fcntl(STDOUT_FILENO, F_GETFL) & O_NONBLOCK != 0
+        let mayFailUnseen = lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0 || fcntl(STDOUT_FILENO, F_GETFL) & O_NONBLOCK != 0
         guard isatty(STDOUT_FILENO) == 1 ? !isInteractive : mayFailUnseen else { return nil }
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0, ends.allSatisfy({ fcntl($0, F_SETFD, FD_CLOEXEC) == 0 }) else {

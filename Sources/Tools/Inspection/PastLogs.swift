@@ -16,13 +16,13 @@ package struct PastLogs {
     package init(_ path: String, since time: UInt64?, with names: [CommandName], in directory: String) throws {
         switch try DataPath(path) {
         case .followed(let path):
-            let since: UInt64 = try time ?? names.compactMap { try FollowedLogs.time(before: $0, in: path) }.min() ?? .max
+            let since = try time ?? names.compactMap { try FollowedLogs.time(before: $0, in: path) }.min() ?? .max
             let logs = try FollowedLogs(in: path, since: since)
             (generations, warnings, hold) = (logs.generations, logs.warnings, logs.hold)
         case .node, .replica:
             let scratch = SQLScratch(in: directory)
             let source = try SQLSource(path, scratch)
-            let stretches: [LogStretch] = try source.shards().withKeys.compactMap(\.replica).map { try Self.stretch(of: $0, scratch) }
+            let stretches = try source.shards().withKeys.compactMap(\.replica).map { try Self.stretch(of: $0, scratch) }
             generations = [FollowedLogs.Generation(cluster: source.cluster, stretches: stretches, times: 0...0, isContinuation: false)]
             (warnings, hold) = ([], nil)
         case .backup, .file, .tableWithoutLog:
@@ -33,7 +33,7 @@ package struct PastLogs {
     private static func stretch(of replica: StoredReplica, _ scratch: SQLScratch) throws -> LogStretch {
         let copy = try NodeLog(of: replica, through: replica.chosenUpTo, at: try scratch.path())
         let oldest = BackupTable(path: try scratch.path(), environment: ScratchReplay.environment)
-        let stamp: Stamp = copy.log.slotBeforeFirstEntry == .none ? .zero : try copy.firstStamp ?? replica.table().lastAppliedStamp
+        let stamp = copy.log.slotBeforeFirstEntry == .none ? .zero : try copy.firstStamp ?? replica.table().lastAppliedStamp
         return LogStretch(
             shard: replica.owner.shardName, genesis: nil, log: copy.log, repeatedUpTo: nil,
             snapshotSlot: try copy.copyOldestTable(to: oldest) { _ in },

@@ -25,9 +25,9 @@ package struct SQLLookUp {
         guard all.first == .word("select"), !all.dropFirst().contains(.word("select")), !all.contains(.word(";")) else { return nil }
         // `IN name` reads a table without a `SELECT`.
         guard !zip(all, all.dropFirst()).contains(where: { $0 == .word("in") && $1 != .word("(") }) else { return nil }
-        let rest: [Token] = Array(Self.outermost(all).drop { $0 != .word("from") })
+        let rest = Array(Self.outermost(all).drop { $0 != .word("from") })
         guard rest.count > 3, case .word(let view) = rest[1], rest[2] == .word("where") else { return nil }
-        let condition: ArraySlice<Token> = rest.dropFirst(3).prefix { !Self.clauses.contains($0) }
+        let condition = rest.dropFirst(3).prefix { !Self.clauses.contains($0) }
         guard !condition.contains(where: { Self.ambiguous.contains($0) }) else { return nil }
         for term in condition.split(separator: Token.word("and")) {
             guard case .text(let key)? = term.last, term.dropLast() == [.word("key"), .word("=")] else { continue }
@@ -40,7 +40,7 @@ package struct SQLLookUp {
 
     private static func onlyQuery(in arguments: [String]) -> String? {
         var queries: [String] = []
-        var rest: ArraySlice<String> = arguments[...]
+        var rest = arguments[...]
         while let argument = rest.popFirst() {
             let name = String(argument.drop { $0 == "-" })
             if name == argument {
@@ -92,7 +92,7 @@ package struct SQLLookUp {
     }
 
     private static func outermost(_ tokens: [Token]) -> [Token] {
-        var depth: Int = 0
+        var depth = 0
         var outer: [Token] = []
         for token in tokens {
             if depth == 0 { outer.append(token == .word("(") ? .other : token) }

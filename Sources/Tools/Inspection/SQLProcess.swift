@@ -30,8 +30,8 @@ final class SQLProcess: Sendable {
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0, fcntl(ends[1], F_SETFD, FD_CLOEXEC) == 0 else { throw OutputFile.failure("make", "a pipe for sqlite3") }
         // Without `.bail on`, the shell would continue after an error, and answer from the shards attached so far.
-        let ending: [String] = arguments.contains { ["-bail", "--bail"].contains($0) } ? [] : [".bail off"]
-        let commands: [String] = [".bail on", ".read /proc/self/fd/\(ends[0])"] + ending
+        let ending = arguments.contains { ["-bail", "--bail"].contains($0) } ? [] : [".bail off"]
+        let commands = [".bail on", ".read /proc/self/fd/\(ends[0])"] + ending
         // If this signal is ignored, as inherited from the parent process, the kernel discards the shell's exit code.
         signal(SIGCHLD, SIG_DFL)
         let relay = try OutputRelay.ifNeeded(isInteractive: Self.isInteractive(arguments))
@@ -44,7 +44,7 @@ final class SQLProcess: Sendable {
             throw error
         }
         // The write fails only if the shell has exited, and the shell then says why.
-        let former: sig_t? = signal(SIGPIPE, SIG_IGN)
+        let former = signal(SIGPIPE, SIG_IGN)
         try? OutputFile.write(Array(script.utf8), to: ends[1], named: "the pipe")
         signal(SIGPIPE, former)
         close(ends[1])
@@ -75,13 +75,13 @@ final class SQLProcess: Sendable {
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         if let output { posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO) }
-        let arguments: [UnsafeMutablePointer<CChar>?] = (["sqlite3"] + words).map { strdup($0) } + [nil]
+        let arguments = (["sqlite3"] + words).map { strdup($0) } + [nil]
         defer { for argument in arguments { free(argument) } }
-        let variables: [UnsafeMutablePointer<CChar>?] = ProcessInfo.processInfo.environment.map { strdup("\($0)=\($1)") } + [nil]
+        let variables = ProcessInfo.processInfo.environment.map { strdup("\($0)=\($1)") } + [nil]
         defer { for variable in variables { free(variable) } }
         var process: pid_t = 0
         let code: Int32 = identifier.withLock { (running) -> Int32 in
-            let code: Int32 = posix_spawnp(&process, "sqlite3", &actions, nil, arguments, variables)
+            let code = posix_spawnp(&process, "sqlite3", &actions, nil, arguments, variables)
             if code == 0 { running = process }
             return code
         }
@@ -94,7 +94,7 @@ final class SQLProcess: Sendable {
 
     /// Whether a signal is ignored. Such a signal is not watched, so that `nohup` still works.
     private static func isIgnored(_ number: Int32) -> Bool {
-        let former: sig_t? = signal(number, SIG_IGN)
+        let former = signal(number, SIG_IGN)
         signal(number, former)
         return unsafeBitCast(former, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self)
     }

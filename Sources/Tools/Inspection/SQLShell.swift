@@ -29,7 +29,7 @@ package struct SQLShell {
         StandardOutput.reserveForData()
         let scratch = SQLScratch()
         let shell = SQLProcess()
-        let signals: WatchedSignals = shell.watchSignals(deleting: scratch.directory)
+        let signals = shell.watchSignals(deleting: scratch.directory)
         defer {
             ScratchDirectory.delete(scratch.directory)
             signals.release()
@@ -40,22 +40,22 @@ package struct SQLShell {
     }
 
     private func run(_ arguments: [String], in shell: SQLProcess, readsLogs: Bool, _ scratch: SQLScratch) throws(ExitFailure) -> Int32 {
-        let lookUp: SQLLookUp? = SQLLookUp(arguments: arguments).flatMap { (SQLViews.keyViews + ["writes"]).contains($0.view) ? $0 : nil }
-        let named: Set<String>? = lookUp.map { [$0.view] } ?? Self.names(in: arguments)
+        let lookUp = SQLLookUp(arguments: arguments).flatMap { (SQLViews.keyViews + ["writes"]).contains($0.view) ? $0 : nil }
+        let named = lookUp.map { [$0.view] } ?? Self.names(in: arguments)
         let tables = SQLTables(source, scratch: scratch, staysOpen: named == nil)
-        let parts: [Part] = try failing { try self.parts(for: lookUp, tables) }
+        let parts = try failing { try self.parts(for: lookUp, tables) }
         for part in parts { try failing { try (part.table.gaps + part.table.caveats()).forEach(printWarning) } }
         let (file, statements): (String?, [String]) = try failing {
             try prepare(named, of: parts, key: lookUp?.key, readsLogs: readsLogs, scratch)
         }
-        let script: String = ".timeout 5000\n" + (statements + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined()
+        let script = ".timeout 5000\n" + (statements + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined()
         if SQLProcess.isInteractive(arguments), isatty(STDOUT_FILENO) == 1 {
             printNow("SELECT * FROM guide; lists the views. An older sqlite3 prints control bytes raw here: .mode tcl escapes them.")
         }
-        let code: Int32 = try shell.run(on: file ?? ":memory:", after: script, arguments)
+        let code = try shell.run(on: file ?? ":memory:", after: script, arguments)
         let moved = parts.filter { source.isRunning && $0.table.haveKeysMoved }
         for part in moved { printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice") }
-        let short: [String] = source.past?.incomplete ?? []
+        let short = source.past?.incomplete ?? []
         let isExact = moved.isEmpty && parts.allSatisfy { $0.table.gaps.isEmpty && !short.contains($0.table.name) }
         guard code != 0 || isExact || isPartial else {
             throw .unavailable("the answer may be incomplete: ask again, ask another node, or accept that with --partial")
@@ -99,7 +99,7 @@ package struct SQLShell {
         // `writes` needs all shards, since the logs of a key's previous shards also have writes to it.
         guard let lookUp, lookUp.view != "writes" else { return try tables.all(only: only, isPartial: isPartial, key: lookUp?.key) }
         if only.isEmpty, let holder = try tables.holder(of: lookUp.key) { return holder }
-        let all: [Part] = try tables.all(only: only, isPartial: isPartial, key: lookUp.key)
+        let all = try tables.all(only: only, isPartial: isPartial, key: lookUp.key)
         let holders: [Part] = all.filter { part in
             (part.ranges ?? part.table.progress.keyTransfers.servedRanges).contains { $0.contains(lookUp.key) }
         }
@@ -108,7 +108,7 @@ package struct SQLShell {
     }
 
     private func logBytes(of parts: [Part]) throws -> UInt64 {
-        let files: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
+        let files = StorageEnvironment.onRealFileSystem().fileSystem
         if source.generation != nil {
             let names = try FileManager.default.subpathsOfDirectory(atPath: source.path)
             return try names.compactMap { try files.byteCount(of: "\(source.path)/\($0)") }.reduce(0, +)

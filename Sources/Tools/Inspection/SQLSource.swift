@@ -86,7 +86,7 @@ struct SQLSource {
 
     /// The shards with and without keys. Witnesses have none, and neither do replicas that have received nothing yet.
     func shards() throws -> (withKeys: [Shard], withoutKeys: [String]) {
-        let removed: [String] = cluster?.removedShards.map(\.name) ?? []
+        let removed = cluster?.removedShards.map(\.name) ?? []
         let replicas: [StoredReplica] = try directories.map { try replica(in: $0) }.filter {
             !removed.contains($0.owner.shardName)
         }

@@ -25,7 +25,7 @@ struct SQLTables {
     /// The one table that has `key`, found without opening the others. Nil if the map and the table leave any doubt.
     func holder(of key: [UInt8]) throws -> [Part]? {
         guard let shard = try source.owner(of: key), let table = try current([shard], key: key).first else { return nil }
-        let transfers: KeyTransfers = table.progress.keyTransfers
+        let transfers = table.progress.keyTransfers
         guard !Self.isMoving(transfers), transfers.servedRanges.contains(where: { $0.contains(key) }),
             source.lacking([table.name: transfers])?.contains(table.name) != true
         else { return nil }
@@ -41,17 +41,17 @@ struct SQLTables {
         guard !shards.isEmpty else {
             throw ExitFailure.configuration("\(source.path) has no table with keys: it is a witness, or has not joined its groups yet")
         }
-        let tables: [CurrentTable] = try current(shards.filter { only.isEmpty || only.contains($0.name) }, key: key)
-        let transfers: [String: KeyTransfers] = Dictionary(tables.map { ($0.name, $0.progress.keyTransfers) }) { $1 }
+        let tables = try current(shards.filter { only.isEmpty || only.contains($0.name) }, key: key)
+        let transfers = Dictionary(tables.map { ($0.name, $0.progress.keyTransfers) }) { $1 }
         if only.isEmpty, !isPartial, case let lacking = source.lacking(transfers) ?? withoutKeys, !lacking.isEmpty {
             throw ExitFailure.configuration(
                 "this node lacks the keys of \(NameList.text(lacking)): ask a backup, or add --partial or --shard NAME before the directory"
             )
         }
         if let keys = source.past?.keys { return tables.map { ($0, keys.ranges[$0.name] ?? []) } }
-        let holders: KeyHolders = source.cluster.map { KeyHolders(transfers, laggingIn: $0) } ?? KeyHolders(transfers)
+        let holders = source.cluster.map { KeyHolders(transfers, laggingIn: $0) } ?? KeyHolders(transfers)
         return tables.map { table in
-            let hasOtherRows: Bool = Self.isMoving(table.progress.keyTransfers) || holders.lagging.contains(table.name)
+            let hasOtherRows = Self.isMoving(table.progress.keyTransfers) || holders.lagging.contains(table.name)
             return (table, hasOtherRows ? holders.ranges[table.name] ?? [] : nil)
         }
     }
@@ -60,14 +60,14 @@ struct SQLTables {
     private static func isMoving(_ transfers: KeyTransfers) -> Bool { transfers.all.contains { !$0.hasArrived && $0.stage != .finished } }
 
     private func current(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
-        let tables: [CurrentTable] = try caughtUp(shards, key: key)
+        let tables = try caughtUp(shards, key: key)
         // A participant's vote shows only in a table that has applied its whole log.
-        var voters: [CurrentTable] = key == nil ? tables : []
+        var voters = key == nil ? tables : []
         let others = Set<String>(tables.flatMap(\.undecided).flatMap(\.participants).map(\.shard)).subtracting(voters.map(\.name))
         if !others.isEmpty { voters += try caughtUp(source.shards().withKeys.filter { others.contains($0.name) }, key: nil) }
-        let parts: [String: [OpenTransaction]] = Dictionary(voters.map { ($0.name, $0.progress.openTransactions) }) { $1 }
+        let parts = Dictionary(voters.map { ($0.name, $0.progress.openTransactions) }) { $1 }
         for table in tables {
-            let committed: [OpenTransaction] = table.undecided.filter { Self.isCommitted($0, parts) }
+            let committed = table.undecided.filter { Self.isCommitted($0, parts) }
             try table.finish(committing: Dictionary(committed.map { ($0.id, $0.participants) }) { $1 })
         }
         return tables
@@ -78,7 +78,7 @@ struct SQLTables {
             try StoredLogIndex.check(ofDatabase: path, isNodeRunning: source.isRunning)
         }
         // All logs are read before the first wait, so that the waits overlap.
-        let tables: [CurrentTable] = try shards.map { try CurrentTable($0, key: key, scratch: scratch) }
+        let tables = try shards.map { try CurrentTable($0, key: key, scratch: scratch) }
         // Check a running node's tables after the waits. Otherwise the checks would use up the time that the node has to catch up.
         for table in tables where source.isRunning { try table.follow(since: start, avoidsCopy: staysOpen) }
         for table in tables { try table.checkForDamage() }
@@ -89,7 +89,7 @@ struct SQLTables {
     /// Whether any participant has committed, or all have prepared. The client is answered as soon as all have prepared, before any log has
     /// the commit.
     private static func isCommitted(_ transaction: OpenTransaction, _ parts: [String: [OpenTransaction]]) -> Bool {
-        let votes: [OpenTransaction?] = transaction.participants.map { parts[$0.shard]?.first { $0.id == transaction.id } }
+        let votes = transaction.participants.map { parts[$0.shard]?.first { $0.id == transaction.id } }
         return votes.contains { $0?.state == .committed } || votes.allSatisfy { $0?.isUndecided == true }
     }
 }

@@ -41,13 +41,13 @@ struct SQLViews {
     /// `named` has the words in the queries, if they are known.
     func statements(for named: Set<String>?) -> [String] {
         guard parts.count > 1 else { return attaching(Self.keyViews + ["guide"]) }
-        let views: [String] = Self.keyViews + Self.shardViews + ["guide"]
+        let views = Self.keyViews + Self.shardViews + ["guide"]
         let refusals: [String] = Self.internalNames.map { name in
-            let advice: String = needsCopies ? "" : "write SHARD.\(name), or "
+            let advice = needsCopies ? "" : "write SHARD.\(name), or "
             return Self.refusal(of: name, "each shard has its own \(name): \(advice)run decree sql --shard SHARD")
         }
         guard needsCopies else { return attaching(views) + refusals }
-        let copied: [String] = views.filter { named?.contains($0) ?? !(Self.elementViews + [Self.prefixView]).contains($0) }
+        let copied = views.filter { named?.contains($0) ?? !(Self.elementViews + [Self.prefixView]).contains($0) }
         let omitted: [String] = views.filter { !copied.contains($0) }.map {
             Self.refusal(of: $0, "with more than \(Self.attachedMax) shards, only a query on the command line can read \($0)")
         }
@@ -85,16 +85,16 @@ struct SQLViews {
     private func attaching(_ views: [String]) -> [String] {
         // Schema names are case-insensitive, and two are reserved.
         var taken: Set<String> = ["main", "temp"]
-        let schemas: [String] = parts.map(\.table.name).enumerated().map { taken.insert($1.lowercased()).inserted ? $1 : "\($1).\($0)" }
+        let schemas = parts.map(\.table.name).enumerated().map { taken.insert($1.lowercased()).inserted ? $1 : "\($1).\($0)" }
         return zip(parts, schemas).map { attach($0.table, as: $1) }
             + views.map { view in
-                let selects: [String] = zip(parts, schemas).prefix(view == "guide" ? 1 : .max).map { select(view, of: $0, in: $1) }
+                let selects = zip(parts, schemas).prefix(view == "guide" ? 1 : .max).map { select(view, of: $0, in: $1) }
                 return "CREATE TEMP VIEW \(view) AS \(selects.joined(separator: " UNION ALL "))"
             }
     }
 
     private func copying(_ views: [String]) -> [String] {
-        var script: [String] = ["PRAGMA synchronous = OFF"]
+        var script = ["PRAGMA synchronous = OFF"]
         for (index, part) in parts.enumerated() where !views.isEmpty {
             let copies: [String] = views.filter { index == 0 || $0 != "guide" }.map {
                 (index == 0 ? "CREATE TABLE main.\($0) AS " : "INSERT INTO main.\($0) ") + select($0, of: part, in: "one")

@@ -16,12 +16,12 @@ struct UnwrittenLog {
     /// A backup has no `replica`. With `key`, only the writes of that key count, in any database.
     init(of replica: StoredReplica?, after table: StoredTable, key: Key?) throws(StorageError) {
         end = table.appliedUpTo
-        let tableMayExpire: Bool = table.mayHaveExpiringKeys || !table.openTransactions.isEmpty || table.oldestUnfinishedCommandSlot != nil
+        let tableMayExpire = table.mayHaveExpiringKeys || !table.openTransactions.isEmpty || table.oldestUnfinishedCommandSlot != nil
         try replica?.log.forEachEntryBatch(after: table.appliedUpTo) { entries in
             for row in entries {
                 end = max(end, row.slot)
                 // An earlier write may have set a TTL.
-                let mayExpire: Bool = tableMayExpire || !writes.isEmpty
+                let mayExpire = tableMayExpire || !writes.isEmpty
                 guard case .command(let bytes) = row.entry.content else { continue }
                 let count = Self.writeCount(of: key, in: bytes, mayExpire: mayExpire)
                 writes += repeatElement((slot: row.slot, stamp: row.entry.stamp), count: count)

@@ -33,7 +33,7 @@ package struct CertificateFolder {
                 return printNow("\(path)/\(client).pem and .key: for a client, valid for \(counted(days, "day"))")
             }
             for node in cluster.nodes {
-                let named: [String?] = [node.peer.host, node.client.host, node.sentinel?.host, node.http?.host, node.listen]
+                let named = [node.peer.host, node.client.host, node.sentinel?.host, node.http?.host, node.listen]
                 let hosts = Set(named.compactMap { $0 } + ["localhost", "127.0.0.1"])
                 try write(try maker.make(name: node.name, hosts: hosts.subtracting(["0.0.0.0", "::"]).sorted(), days: days), node.name)
                 printNow("\(path)/\(node.name).pem and .key: for node \(node.name), valid for \(counted(days, "day"))")

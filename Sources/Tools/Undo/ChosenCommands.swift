@@ -25,7 +25,7 @@ struct ChosenCommands {
         }
 
         fileprivate func with(position: Int32) -> ID {
-            var other: ID = self
+            var other = self
             other.position = position
             return other
         }
@@ -64,13 +64,13 @@ struct ChosenCommands {
     init(_ choice: CommandChoice, in logs: [ShardLog], now: UInt64, meanwhile: (ShardLog, Slot) throws -> Void) throws {
         self.choice = choice
         mistakenKeys = choice.span?.keys.keysMistakenForPatterns
-        let shards: [String] = Set(logs.map(\.shard)).sorted()
+        let shards = Set(logs.map(\.shard)).sorted()
         shardNumbers = Dictionary(uniqueKeysWithValues: zip(shards, 0...))
         missingNames = Set(choice.names)
         if let unknown = choice.span?.nodes.subtracting(logs.flatMap(\.nodeNames.values)).min() {
             throw ExitFailure.usage("the source knows no node \(unknown)")
         }
-        let namesBySlot: [Slot: [CommandName]] = Dictionary(grouping: choice.names, by: \.slot)
+        let namesBySlot = Dictionary(grouping: choice.names, by: \.slot)
         for log in logs {
             var times = try PossibleTimes(in: log, now: now)
             try log.forEachEntry(meanwhile: meanwhile) { try choose(in: $0, times.next($0), of: log, named: namesBySlot[$0.slot] ?? []) }
@@ -87,7 +87,7 @@ struct ChosenCommands {
 
     /// Whether the command is chosen. A batch that was applied as a unit, or whose shard has no positions, is chosen if any part of it is.
     func contains(_ origin: CommandOrigin, in shard: String) -> Bool {
-        let id: ID = id(of: origin, in: shard)
+        let id = id(of: origin, in: shard)
         return ids.contains(id) || ids.contains(id.with(position: origin.position == nil ? -2 : -1))
     }
 
@@ -109,7 +109,7 @@ struct ChosenCommands {
         let arrival = Arrival(shard: ShardID(name: log.shard).rawValue, link: command.link, attempt: attempt)
         guard arrivals[arrival] == nil else { return }
         arrivals[arrival] = row.slot > log.first.snapshotSlot ?? Slot(.max)
-        let stamp: UInt64 = row.entry.stamp.rawValue
+        let stamp = row.entry.stamp.rawValue
         guard case .mergeFrom(let source) = command.link, let span = choice.span, span.times.lowerBound <= stamp,
             !shardNumbers.keys.contains(where: { ShardID(name: $0).rawValue == source })
         else { return }
@@ -128,7 +128,7 @@ struct ChosenCommands {
         }
         guard !names.isEmpty || choice.span?.times.overlaps(possibleTimes) == true, let entry = row.entry.command else { return }
         var origin = CommandOrigin(slot: row.slot, stamp: row.entry.stamp, of: entry)
-        let node: String = log.nodeNames[NodeID(rawValue: entry.session.node)] ?? ""
+        let node = log.nodeNames[NodeID(rawValue: entry.session.node)] ?? ""
         for command in entry.mutation.loggedCommands {
             let own: [CommandName] = names.filter {
                 $0.isOf(log.shard, shardCount: shardNumbers.count) && ($0.position ?? command.position) == command.position
@@ -142,7 +142,7 @@ struct ChosenCommands {
             }
             // Naming a whole entry also chooses its commands that have parts only in other shards.
             origin.position = own.contains { $0.position == nil } ? nil : command.position
-            let id: ID = id(of: origin, in: log.shard)
+            let id = id(of: origin, in: log.shard)
             ids.insert(id)
             if command.isResult { results.insert(id) }
             times.extend(to: row.entry.stamp.rawValue)
@@ -155,7 +155,7 @@ struct ChosenCommands {
 
     private mutating func isInSpan(_ command: LoggedCommand, from node: String) throws -> Bool {
         guard let span = choice.span else { return false }
-        let names: [String] = CommandChoice.Span.names(of: command)
+        let names = CommandChoice.Span.names(of: command)
         if let name = names.last { countsInSpan[name, default: 0] += 1 }
         if let mistakenKeys, let key = command.writtenKeys.first(where: mistakenKeys.matches) {
             throw KeyFilter.failure(ofKeyMistakenForPattern: key)
@@ -184,7 +184,7 @@ struct ChosenCommands {
     private mutating func findPartsWithoutPast(in logs: [ShardLog], meanwhile: (ShardLog, Slot) throws -> Void) throws {
         var lackingShards: [TransactionID: Set<String>] = [:]
         for log in logs {
-            let lastWithoutPast: Slot = log.first.snapshotSlot ?? Slot(.max)
+            let lastWithoutPast = log.first.snapshotSlot ?? Slot(.max)
             guard hasTransactionAcrossShards || log.parts[0].start < lastWithoutPast else { continue }
             try log.forEachEntry(meanwhile: meanwhile) { row in
                 guard case .command(let bytes) = row.entry.content, row.slot <= lastWithoutPast || SessionCommand.isCommit(bytes),
@@ -205,7 +205,7 @@ struct ChosenCommands {
                 }
             }
         }
-        let lacking: [String] = Set(lackingShards.values.joined()).sorted()
+        let lacking = Set(lackingShards.values.joined()).sorted()
         guard !lacking.isEmpty else { return }
         shortfalls.append(
             "the log of \(NameList.text(lacking)) lacks its part of a chosen transaction, which is older or has not ended yet")

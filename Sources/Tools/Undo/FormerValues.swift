@@ -41,7 +41,7 @@ final class FormerValues {
 
     /// Marks the affected keys, and returns whether any was newly marked. With `onlyWithTTL`, skips keys whose former value never expires.
     @discardableResult func markAsWritten(onlyWithTTL: Bool = false, where isAffected: (Key) -> Bool) -> Bool {
-        let keys: [Key] = values.compactMap { !$1.isWrittenSince && ($1.hasTTL || !onlyWithTTL) && isAffected($0) ? $0 : nil }
+        let keys = values.compactMap { !$1.isWrittenSince && ($1.hasTTL || !onlyWithTTL) && isAffected($0) ? $0 : nil }
         keys.forEach(markAsWritten)
         return !keys.isEmpty
     }

@@ -43,7 +43,7 @@ final class LaterWrites {
         for (name, shard) in shards where keys.contains(where: shard.transfers.serves) {
             try tails.catchUp(name)
             guard let log = tails.log(of: name) else { continue }
-            var shard: Shard = shard
+            var shard = shard
             try log.forEachEntryBatch(after: shard.readUpTo, through: log.lastSlot) { entries in
                 for row in entries { read(row.entry, &shard) }
             }
@@ -67,7 +67,7 @@ final class LaterWrites {
         if case .transfer(let command) = mutation, case .handOver = command.step { shard.hasHandedKeysOver = true }
         if case .resetClock = mutation { former.markAsWritten(onlyWithTTL: true, where: shard.transfers.serves) }
         for command in mutation.loggedCommands {
-            let keys: [Key] = command.writtenKeys
+            let keys = command.writtenKeys
             guard keys.last.map(toolKeys.isOwnMark) != true else {
                 ownTimes.extend(to: entry.stamp.rawValue)
                 continue

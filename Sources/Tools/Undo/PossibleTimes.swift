@@ -15,7 +15,7 @@ struct PossibleTimes {
 
     /// The possible times of `row`. Pass the entries in slot order.
     mutating func next(_ row: SlottedEntry) -> ClosedRange<UInt64> {
-        let stamp: UInt64 = row.entry.stamp.rawValue
+        let stamp = row.entry.stamp.rawValue
         if let correction = backups.lazy.compactMap({ $0.stampCorrection(of: row.slot) }).first {
             earliest = correction.correctedUnixMilliseconds
         } else if stamp <= now + EntryWriteTimes.clockSkewMillisecondsMax {

@@ -21,7 +21,7 @@ struct ShardLog {
     static func periods(in past: PastLogs, _ tails: LogTails) -> [[ShardLog]] {
         var periods: [[FollowedLogs.Generation]] = []
         for generation in past.generations { periods.append(((generation.isContinuation ? periods.popLast() : nil) ?? []) + [generation]) }
-        var all: [[ShardLog]] = periods.map(logs)
+        var all = periods.map(logs)
         for (index, own) in (all.last ?? []).enumerated() {
             guard let tail = tails.log(of: own.shard) else { continue }
             all[all.count - 1][index].parts.append((tail, tail.slotBeforeFirstEntry, tail.lastSlot))
@@ -30,8 +30,8 @@ struct ShardLog {
     }
 
     private static func logs(in generations: [FollowedLogs.Generation]) -> [ShardLog] {
-        let names: [NodeID: String] = generations.reduce([:]) { $0.merging($1.cluster?.nodeNames ?? [:]) { $1 } }
-        let order: [String] = generations.last?.cluster?.history.shards.map(\.name) ?? []
+        let names = generations.reduce([:]) { $0.merging($1.cluster?.nodeNames ?? [:]) { $1 } }
+        let order = generations.last?.cluster?.history.shards.map(\.name) ?? []
         let logs: [ShardLog] = Dictionary(grouping: generations.flatMap(\.stretches), by: \.shard).values.map { stretches in
             let parts: [Part] = stretches.enumerated().map { index, stretch in
                 (stretch.log, index == 0 ? stretch.log.slotBeforeFirstEntry : stretches[index - 1].log.lastSlot, stretch.log.lastSlot)
@@ -44,7 +44,7 @@ struct ShardLog {
     /// Every few megabytes, `meanwhile` is called with the last slot read.
     func forEachEntry(meanwhile: (ShardLog, Slot) throws -> Void, _ body: (SlottedEntry) throws -> Void) throws {
         for part in parts {
-            var reached: Slot = part.start
+            var reached = part.start
             while let entries = try part.log.entryBatch(after: reached, through: part.end) {
                 try entries.forEach(body)
                 reached = entries[entries.count - 1].slot

@@ -62,14 +62,14 @@ final class ShardReplay: WriteObserver {
             do { try table.rollForward(part.log, through: part.end, observer) } catch { throw failure ?? error }
             if let failure { throw failure }
         }
-        let deferred: DeferredCommands = try table.deferredCommands()
+        let deferred = try table.deferredCommands()
         hasUnfinishedChosenCommand = try deferred.unfinishedSlots.contains { slot in
             try log.entry(at: Slot(slot)).map {
                 chosen.contains(CommandOrigin(slot: Slot(slot), stamp: $0.stamp, of: $0.command), in: shard)
             }
                 ?? false
         }
-        let transfers: KeyTransfers = try table.keyTransfers()
+        let transfers = try table.keyTransfers()
         // An unfinished command may still write its keys.
         if !deferred.isIdle { former.markAsWritten { deferred.write($0) && transfers.serves($0) } }
         return transfers
@@ -91,7 +91,7 @@ final class ShardReplay: WriteObserver {
     private func look(
         before operations: [any WriteOperation], _ begun: inout BegunWrite, _ transfers: KeyTransfers, _ rows: any ReadableRows
     ) throws {
-        let flushed: [DecreeRows.Database?] = operations.compactMap { $0 as? Flush }.map(\.database)
+        let flushed = operations.compactMap { $0 as? Flush }.map(\.database)
         func isFlushed(_ key: Key) -> Bool { flushed.contains { $0 == nil || $0 == DecreeRows.Database(of: key) } && transfers.serves(key) }
         if !flushed.isEmpty { former.markAsWritten { isFlushed($0) && !chosen.flushedKeys.matches($0) } }
         var lastID: UInt64 = 0
@@ -116,7 +116,7 @@ final class ShardReplay: WriteObserver {
             return
         }
         // A command that started before the log begins is never chosen.
-        var begun: BegunWrite = begunWrites.removeValue(forKey: write.runsAt) ?? BegunWrite(isChosen: false)
+        var begun = begunWrites.removeValue(forKey: write.runsAt) ?? BegunWrite(isChosen: false)
         defer { if !isLast { begunWrites[write.runsAt] = begun } }
         guard begun.isChosen else {
             changes.keys.forEach(former.markAsWritten)
@@ -124,8 +124,8 @@ final class ShardReplay: WriteObserver {
             return
         }
         // A multi-step flush hides its keys immediately, so they may be written again before it reaches them.
-        let hasFlushed: Bool = changes.removesAllKeys || !isLast && write.mutation.transaction == nil
-        let keys: [Key] = changes.keys + (hasFlushed ? exchange(&begun.flushedKeys, with: []) : [])
+        let hasFlushed = changes.removesAllKeys || !isLast && write.mutation.transaction == nil
+        let keys = changes.keys + (hasFlushed ? exchange(&begun.flushedKeys, with: []) : [])
         var hasChanged = false
         for key in keys {
             guard let value = begun.values.removeValue(forKey: key) else {
@@ -148,7 +148,7 @@ final class ShardReplay: WriteObserver {
                     (flush.database ?? DecreeRows.Database(of: $0)) == DecreeRows.Database(of: $0) && transfers.serves($0)
                 }
             }
-            let keys: [Key] = operation.writtenKeys.filter { former.contains($0) && !former.isWrittenSince($0) }
+            let keys = operation.writtenKeys.filter { former.contains($0) && !former.isWrittenSince($0) }
             if !keys.isEmpty, !operation.commandNames.contains(where: Self.takingCommands.contains) { keys.forEach(former.markAsWritten) }
         }
     }

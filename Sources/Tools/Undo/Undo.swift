@@ -41,7 +41,7 @@ package struct Undo {
                 let toolKeys = ToolKeys()
                 let past = try UndoReplay(
                     choice, in: logs, tails, toolKeys, report, now: UInt64(clamping: target.time()), directory: directory)
-                let keys: [Key] = (past.former.keys + past.keysWithoutPast.filter { !past.former.contains($0) }).sorted { $0.precedes($1) }
+                let keys = (past.former.keys + past.keysWithoutPast.filter { !past.former.contains($0) }).sorted { $0.precedes($1) }
                 var undo = Undo(
                     options: options, choice: choice, target: target, report: report, toolKeys: toolKeys, past: past, keys: keys)
                 try undo.run(tails)
@@ -55,9 +55,9 @@ package struct Undo {
         if !keys.isEmpty { report.printPlan(keys, actions) }
         past.shortfalls.forEach(report.note)
         noteOtherCommands()
-        let hasChanges: Bool = actions.contains(where: \.changesKey)
+        let hasChanges = actions.contains(where: \.changesKey)
         if hasChanges, options.isConfirmed { try carryOut() }
-        let missed: String? = missedKeys(tails)
+        let missed = missedKeys(tails)
         missed.map(report.note)
         if past.hasBlindSpot, actions.contains(.conflict) {
             report.note(
@@ -73,19 +73,19 @@ package struct Undo {
     }
 
     private func plan(_ tails: LogTails) throws -> [UndoAction] {
-        let now: Int64 = try target.time()
+        let now = try target.time()
         var comparison = KeyComparison(with: target)
         for key in keys where !past.keysWithoutPast.contains(key) {
             if try !comparison.add(past.former.value(of: key, now: now)) { try comparison.add(absent: key) }
             try tails.keepUp()
         }
-        let needed: [Key: KeyPlan.Action] = try comparison.finish()
+        let needed = try comparison.finish()
         try past.later.catchUp(for: keys)
         return keys.map { key in needed[key].map { $0 != .keep && isConflict(key) ? .conflict : UndoAction($0) } ?? .unknown }
     }
 
     private func noteOtherCommands() {
-        let results: String = CommandChoice.Span.resultName
+        let results = CommandChoice.Span.resultName
         if keys.isEmpty, !past.countsInSpan.isEmpty {
             report.note("the span has these commands: \(UndoReport.text(of: past.countsInSpan))")
         }
@@ -97,15 +97,15 @@ package struct Undo {
 
     /// A note about keys that count as conflicts only because their last writes are unknown.
     private func missedKeys(_ tails: LogTails) -> String? {
-        let count: Int = zip(keys, actions).count { $1 == .conflict && past.later.mayHaveMissed($0) }
+        let count = zip(keys, actions).count { $1 == .conflict && past.later.mayHaveMissed($0) }
         guard count > 0 else { return nil }
-        let reason: String = tails.problems.min { $0.key < $1.key }.map { "\($0): \($1)" } ?? "keys move to another shard"
+        let reason = tails.problems.min { $0.key < $1.key }.map { "\($0): \($1)" } ?? "keys move to another shard"
         return "the last writes of \(counted(count, "key")) are not known, so they count as conflicts (\(reason))"
     }
 
     private mutating func carryOut() throws {
         if choice.span != nil { printNow("if this is interrupted, run it again with --yes" + exactSpan) }
-        let now: Int64 = try target.time()
+        let now = try target.time()
         var lateConflicts: Set<Key> = []
         var writer = KeyWriter(target, toolKeys) { [self] keys in
             try past.later.catchUp(for: keys)
@@ -114,7 +114,7 @@ package struct Undo {
             return changed
         }
         var progress = PeriodicLine()
-        let count: Int = actions.count(where: \.changesKey)
+        let count = actions.count(where: \.changesKey)
         for (index, key) in zip(keys, actions).lazy.filter(\.1.changesKey).map(\.0).enumerated() {
             if let value = try past.former.value(of: key, now: now) { try writer.write(value) } else { try writer.delete(key) }
             progress.print("has put back \(index) of \(counted(count, "key"))")
@@ -136,12 +136,12 @@ package struct Undo {
     /// run.
     private var exactSpan: String {
         guard let span = choice.span, let times = past.chosenTimes else { return "" }
-        let exact: ClosedRange<UInt64> = times.clamped(to: span.times)
+        let exact = times.clamped(to: span.times)
         return " --since \(TimeText.of(exact.lowerBound)) --until \(TimeText.of(exact.upperBound))"
     }
 
     private func requireWholeResult(hasMissedKeys: Bool) throws(ExitFailure) {
-        let unknownCount: Int = actions.count { $0 == .unknown }
+        let unknownCount = actions.count { $0 == .unknown }
         guard unknownCount == 0 else {
             throw .unavailable(
                 "the source lacks the former value of \(counted(unknownCount, "key")): give the directory of decree backup --follow, or use decree restore --keys with an older backup"
@@ -149,9 +149,9 @@ package struct Undo {
         }
         guard past.shortfalls.isEmpty else { throw .unavailable("the undo is incomplete: \(past.shortfalls[0])") }
         guard !keys.isEmpty else { throw .configuration("no chosen command has changed a key: look for the mistake with decree history") }
-        let conflictCount: Int = actions.count { $0 == .conflict }
+        let conflictCount = actions.count { $0 == .conflict }
         guard conflictCount > 0 else { return }
-        let advice: String = hasMissedKeys ? "run it again once the source has caught up. --overwrite would undo" : "--overwrite undoes"
+        let advice = hasMissedKeys ? "run it again once the source has caught up. --overwrite would undo" : "--overwrite undoes"
         throw .conflict(
             "\(counted(conflictCount, "key")) may have been written since, and \(conflictCount == 1 ? "is" : "are") left alone: \(advice) those writes too"
         )

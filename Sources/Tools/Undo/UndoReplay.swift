@@ -27,7 +27,7 @@ struct UndoReplay {
         throws
     {
         defer { withExtendedLifetime(past.hold) {} }
-        let periods: [[ShardLog]] = ShardLog.periods(in: past, tails)
+        let periods = ShardLog.periods(in: past, tails)
         var progress = PeriodicLine()
         let chosen = try ChosenCommands(choice, in: periods.flatMap(\.self), now: now) { log, slot in
             progress.print("has searched \(log.progress(at: slot))")
@@ -47,8 +47,8 @@ struct UndoReplay {
             for log in logs where chosen.shardsToReplay.contains(log.shard) && log.first.snapshotSlot != nil {
                 try tails.keepUp(during: { [copy = log.first.copySnapshot] in try copy(table) })
                 let replay = ShardReplay(of: log.shard, on: table, chosen, former) { write in
-                    let node: String? = log.nodeNames[NodeID(rawValue: write.origin.session.node)]
-                    let id: ChosenCommands.ID = chosen.id(of: write.origin, in: log.shard)
+                    let node = log.nodeNames[NodeID(rawValue: write.origin.session.node)]
+                    let id = chosen.id(of: write.origin, in: log.shard)
                     try report.add(write, id, isResult: chosen.isResult(id), in: log.shard, from: node)
                 }
                 let transfers: KeyTransfers = try replay.run(log) { slot in
@@ -76,7 +76,7 @@ struct UndoReplay {
             guard let last = try generation.stretches.map({ try $0.stampBeforeLog().rawValue }).max(), last >= times.lowerBound else {
                 continue
             }
-            let missing: String = reached.map { "from \(TimeText.of($0)) to" } ?? "up to"
+            let missing = reached.map { "from \(TimeText.of($0)) to" } ?? "up to"
             gaps.append(
                 "the source lacks the commands \(missing) \(TimeText.of(last)): give --since \(TimeText.of(last + 1)), or a source with an older log"
             )

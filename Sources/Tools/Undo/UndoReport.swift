@@ -64,18 +64,18 @@ final class UndoReport {
 
     /// Reports a write. For a cross-shard transaction, this is called once for each of its writes.
     func add(_ write: TracedWrite, _ id: ChosenCommands.ID, isResult: Bool, in shard: String, from node: String?) throws {
-        let stamp: UInt64 = write.origin.stamp.rawValue
-        let all: [LoggedCommand] = write.mutation.loggedCommands
-        let isTransaction: Bool = write.origin.transaction != nil || write.mutation.transaction != nil
+        let stamp = write.origin.stamp.rawValue
+        let all = write.mutation.loggedCommands
+        let isTransaction = write.origin.transaction != nil || write.mutation.transaction != nil
         times.extend(to: stamp)
         if commands.insert(id).inserted {
-            let name: String? = isResult ? CommandChoice.Span.resultName : all.last.flatMap { CommandChoice.Span.names(of: $0).last }
+            let name = isResult ? CommandChoice.Span.resultName : all.last.flatMap { CommandChoice.Span.names(of: $0).last }
             countsByName[name ?? "other", default: 0] += 1
             if isTransaction { transactionCount += 1 }
         }
         lineCount += 1
         guard isJSON || lineCount <= KeyPlan.namesMax else { return }
-        let texts: [String] = all.flatMap(\.writes).map(\.operation.redisText)
+        let texts = all.flatMap(\.writes).map(\.operation.redisText)
         let command = Command(
             time: TimeText.of(stamp), node: node, name: CommandName(shard: shard, write.origin).description,
             commands: texts.flatMap { $0.split(separator: "\n").map(String.init) }, isTransaction: isTransaction)
@@ -102,7 +102,7 @@ final class UndoReport {
     func printPlan(_ keys: [Key], _ actions: [UndoAction]) {
         var counts: [String] = []
         for action in UndoAction.allCases {
-            let own: [Key] = zip(keys, actions).compactMap { $1 == action ? $0 : nil }
+            let own = zip(keys, actions).compactMap { $1 == action ? $0 : nil }
             if action != .keep { KeyPlan.lines(naming: own, as: action.rawValue).forEach(printNow) }
             if action == .conflict { counts.append(counted(own.count, "conflict")) }
             if action == .unknown, !own.isEmpty { counts.append("\(own.count) unknown") }

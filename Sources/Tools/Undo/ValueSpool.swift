@@ -33,8 +33,8 @@ final class ValueSpool {
     /// Appends the key's value. Returns its offset, and whether any part of it expires. Nil if the key does not exist.
     func add(_ key: Key, in rows: any ReadableRows) throws -> (offset: UInt64, hasTTL: Bool)? {
         guard let row = try rows.found(at: key, reading: .max) else { return nil }
-        let offset: UInt64 = writtenCount + UInt64(buffer.count)
-        var hasTTL: Bool = row.expiresAt != nil
+        let offset = writtenCount + UInt64(buffer.count)
+        var hasTTL = row.expiresAt != nil
         try addRecord {
             $0.write(KeyKind(row.content.kind).rawValue)
             $0.write(row.expiresAt ?? 0)
@@ -50,12 +50,12 @@ final class ValueSpool {
     /// Nil if the value has expired by `now`.
     func value(of key: Key, at offset: UInt64, now: Int64) throws -> SavedValue? {
         try flush()
-        var first: UInt64 = offset
+        var first = offset
         let (kind, expiresAt): (UInt8, UInt64) = try ByteReader.reading(try readRecord(at: &first)) { (reader) throws(CodingError) in
             (try reader.read(), try reader.read())
         }
         return SavedValue(key, KeyKind(rawValue: kind) ?? .string, expiresAt: expiresAt == 0 ? nil : expiresAt, now: now) { [first] body in
-            var next: UInt64 = first
+            var next = first
             while case let record = try self.readRecord(at: &next), !record.isEmpty { try Self.read(record, body) }
         }
     }

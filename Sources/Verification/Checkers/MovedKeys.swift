@@ -28,7 +28,7 @@ package struct MovedKeys: Sendable {
         time = table.rows.time
         for row in table.rows.rows where transfer.keys.contains(row.key) {
             // A collection's ID differs between shards, so it is left out of the comparison.
-            let collection: Collection? = row.kind.flatMap { Collection(kind: $0, bytes: row.value) }
+            let collection = row.kind.flatMap { Collection(kind: $0, bytes: row.value) }
             contents[row.key] = Content(
                 value: collection.map { Array("\($0.kind) \($0.count) \($0.details)".utf8) } ?? row.value,
                 elements: collection.map { table.rows.elements(in: .all, of: $0.id, limit: .max) } ?? [], expiresAt: row.expiresAt)
@@ -36,14 +36,14 @@ package struct MovedKeys: Sendable {
     }
 
     package func isOriginal(in source: ShardID, of copy: MovedKeys, in receiver: ShardID) -> Bool {
-        let links: [KeyTransfer.Link] = [transfer.link, copy.transfer.link]
+        let links = [transfer.link, copy.transfer.link]
         return transfer.attempt == copy.transfer.attempt
             && (links == [.split(to: receiver.rawValue), .first] || links == [.mergeInto(receiver.rawValue), .mergeFrom(source.rawValue)])
     }
 
     /// Describes the first key that differs from `source`, if any. Keys that expired in the meantime need not be copied.
     package func problem(asCopyOf source: MovedKeys) -> String? {
-        let keys: [Key] = Set(contents.keys).union(source.contents.keys).sorted { $0.precedes($1) }
+        let keys = Set(contents.keys).union(source.contents.keys).sorted { $0.precedes($1) }
         let wrong: Key? = keys.first { key in
             contents[key] != source.contents[key] && !isDue((source.contents[key] ?? contents[key])?.expiresAt, at: time)
         }

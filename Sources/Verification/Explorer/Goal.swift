@@ -14,9 +14,9 @@ enum Goal: String, Sendable {
     case newMembers = "new members"
 
     func isReached(by turn: Turn, _ event: Event, from before: ReplicaState) -> Bool {
-        let after: ReplicaState = turn.state
-        let follows: Bool = after.group.leads == nil
-        let hasChosen: Bool = after.group.chosenUpTo > before.group.chosenUpTo
+        let after = turn.state
+        let follows = after.group.leads == nil
+        let hasChosen = after.group.chosenUpTo > before.group.chosenUpTo
         switch self {
         case .earlyChoice: if case .mark? = turn.received?.envelope?.message { return hasChosen } else { return false }
         case .waitingRead: return after.read?.needs ?? .none > after.group.chosenUpTo

@@ -65,9 +65,9 @@ package struct LogExploration {
 
     /// Searches breadth first, so a violation is found with a shortest trace.
     private static func search<State: LogState>(from first: State, statesMax: Int) throws -> Result {
-        var states: [State] = [first]
+        var states = [first]
         var seen: Set<State> = [first]
-        var transitions: Int = 0
+        var transitions = 0
         // The parent and the event that first led to each state, except the initial one.
         var origins: [(parent: Int, event: State.Event)] = []
         func events(to state: Int) -> [State.Event] { state == 0 ? [] : events(to: origins[state - 1].parent) + [origins[state - 1].event] }

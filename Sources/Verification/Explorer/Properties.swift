@@ -62,7 +62,7 @@ struct Properties {
 
     /// Checks the rule of docs/internals/distance.md. It covers every read that could arrive under a lease, and adds no states.
     func checkHorizons(at now: Instant) throws(Violation) {
-        let shown: Int = max(first.chosenUpTo, second.chosenUpTo, third.chosenUpTo)
+        let shown = max(first.chosenUpTo, second.chosenUpTo, third.chosenUpTo)
         for (index, summary) in summaries.enumerated() where now < summary.readsUntil && summary.horizon < shown {
             throw Violation(property: "n\(index + 1) may answer reads with a horizon of \(summary.horizon), and slot \(shown) is shown")
         }

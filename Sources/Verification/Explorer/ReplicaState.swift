@@ -66,7 +66,7 @@ struct ReplicaState: Hashable {
 
     /// The end of the lease under which this replica answers reads, with its node's renewals. Zero if it has none.
     var readsUntil: Instant {
-        var current: Group = group
+        var current = group
         leases?.update(&current)
         return current.status.readsUnder == nil ? .zero : current.readStatus.leaseEnd ?? .zero
     }

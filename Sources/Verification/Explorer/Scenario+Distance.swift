@@ -128,7 +128,7 @@ extension Scenario {
 
     /// Without streams, no replica gets a read lease. The scenario is not in `all`, because the exploration must report the missed goals.
     package static var noHolders: Scenario {
-        var scenario: Scenario = holders
+        var scenario = holders
         scenario.streams = [[], [], []]
         return scenario
     }

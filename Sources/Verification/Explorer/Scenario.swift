@@ -138,7 +138,7 @@ extension Settings {
 
     /// The same settings with read leases. From time 10 on, a follower's first reply shows that its table keeps up.
     var everywhere: Settings {
-        var settings: Settings = self
+        var settings = self
         settings.reads = .everywhere
         settings.handoverSteadiness = TimeSpan(nanoseconds: 20 * Scenario.unit)
         return settings

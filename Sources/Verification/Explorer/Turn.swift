@@ -32,7 +32,7 @@ struct Turn {
         case .command:
             state.commands += 1
             let node = state.group.identity.node.rawValue
-            let origins: [NodeID] = scenario.origins.map { scenario.members[$0] }
+            let origins = scenario.origins.map { scenario.members[$0] }
             // Clocks differ. A node with a higher number has newer stamps.
             try step(.proposed([[UInt8(node), state.commands]], stamp: Stamp(rawValue: UInt64(node)), origins: origins))
         case .sync(let count): try sync(count)

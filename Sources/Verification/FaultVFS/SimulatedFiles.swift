@@ -51,7 +51,7 @@ package struct SimulatedFiles: StorageFileSystem {
 
     /// A plain read, padded with zeros. A simulated disk has no bad sectors: its errors end the process.
     package func readPastBadSectors(_ path: String, at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
-        let bytes: [UInt8] = try read(path, at: UInt64(offset), count: count)
+        let bytes = try read(path, at: UInt64(offset), count: count)
         return bytes + repeatElement(0, count: count - bytes.count)
     }
 

@@ -36,7 +36,7 @@ struct ExplorationRun {
     static func finish(_ exploration: LogExploration, maxStates: Int) throws -> Bool {
         print("\(exploration.name): \(exploration.summary)")
         fflush(nil)
-        let result: LogExploration.Result = try exploration.run(statesMax: maxStates)
+        let result = try exploration.run(statesMax: maxStates)
         print("  \(result.stateCount) states, depth \(result.depth), \(result.transitions) transitions")
         return try report(result.outcome, of: exploration.name)
     }

@@ -85,7 +85,7 @@ struct Shrinker {
 
     private mutating func takeAwayFaults() {
         let clocks = "clock beyond the bound"
-        var kinds: [String] = [clocks]
+        var kinds = [clocks]
         for strike in verdict.strikes where !kinds.contains(strike.fault) { kinds.append(strike.fault) }
         for kind in kinds where !smallest.omissions.faults.contains(kind) {
             _ = holdsWithout("'\(kind)'") { $0.omissions.faults.append(kind) }

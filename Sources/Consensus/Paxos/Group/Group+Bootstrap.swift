@@ -37,8 +37,8 @@ extension Group {
             case .bootstrapped: chosen.activeMembers
             case .notMember: []
             }
-        let supported: FeatureLevel = settings.supportedLevel
-        let level: FeatureLevel = stage == .ready ? FirstLevels.announced(firstLevel: chosen.firstLevel, supported: supported) : supported
+        let supported = settings.supportedLevel
+        let level = stage == .ready ? FirstLevels.announced(firstLevel: chosen.firstLevel, supported: supported) : supported
         let message = Introduction(
             stage: stage, members: members, origin: bootstrap.origin, supportedLevel: level,
             recollection: peers.recollection(of: node), wantsAnswer: wantsAnswer)

@@ -61,8 +61,8 @@ extension Group {
         extendCandidacy(withProgress: true, now)
         // Under steady writes, fetching only the announced slots would forever keep a distant follower too far behind for any `accept`. So
         // after a long run it asks for more, until an `accept` continues what it has fetched.
-        let isChasing: Bool = node == election.leader && stored.count >= CatchUp.longRunEntries
-        let ahead: Slot = last.advanced(by: 2 * settings.alpha)
+        let isChasing = node == election.leader && stored.count >= CatchUp.longRunEntries
+        let ahead = last.advanced(by: 2 * settings.alpha)
         if catchUp.received(from: node, isFollowed: message.isFollowed, chosenUpTo: chosenUpTo, settings, at: now) {
             sendFetch(throughAtLeast: isChasing ? ahead : .none, now, &output)
         } else if isChasing, !catchUp.isFetching, acceptor.upTo == last {

@@ -17,7 +17,7 @@ extension Group {
     private var commitTime: TimeSpan { max(disk.syncTime, settings.starvationDelay) }
 
     mutating func record(syncTime: TimeSpan, _ now: Instant, _ output: inout Output) {
-        let wasSlow: Bool = disk.slowTime != nil
+        let wasSlow = disk.slowTime != nil
         disk.record(syncTime: syncTime, at: now)
         if wasSlow != (disk.slowTime != nil) { output.notices.append(.diskChanged(slowSyncTime: disk.slowTime)) }
     }

@@ -86,14 +86,14 @@ extension Group {
     }
 
     private mutating func answer(_ message: PreVote, _ now: Instant, _ output: inout Output) {
-        let candidate: NodeID = message.ballot.node
-        let isPossible: Bool = message.ballot > promised && leadership == nil
-        let isGranted: Bool = isPossible && now >= grantsPreVotesAt
+        let candidate = message.ballot.node
+        let isPossible = message.ballot > promised && leadership == nil
+        let isGranted = isPossible && now >= grantsPreVotesAt
         send(.preVoteReply(PreVoteReply(ballot: message.ballot, isGranted: isGranted, promised: promised)), to: candidate, &output)
         if isPossible, !isGranted, grantsPreVotesAt < now + settings.voteRetryInterval { election.earlyPreVote = message }
         // If two replicas' pre-votes cross, only one continues. But a distant candidate has to wait for its answers, since they tell it how
         // long an election takes.
-        let isYoung: Bool = candidacy.map { $0.isPreVoting && now < $0.progressAt + settings.electionTimeout } ?? false
+        let isYoung = candidacy.map { $0.isPreVoting && now < $0.progressAt + settings.electionTimeout } ?? false
         guard isGranted, candidacy == nil || isYoung && rank(of: candidate) > rank(of: identity.node) else { return }
         if settings.backsOff, election.yield(at: now, settings) { candidacy = nil }
     }
@@ -101,7 +101,7 @@ extension Group {
     /// From when this replica grants pre-votes. After a start, it gives a live leader time to make contact. That leader sends a heartbeat
     /// as soon as it has answered the handshake.
     private var grantsPreVotesAt: Instant {
-        let isIntroduced: Bool = handshake.isRequired && peers.haveAllAnswered
+        let isIntroduced = handshake.isRequired && peers.haveAllAnswered
         return max(election.expiresAt(settings), max(grant.endsAt, isIntroduced ? .zero : election.startupEndsAt))
     }
 

@@ -17,12 +17,12 @@ extension Group {
     }
 
     private func betterLeader(than current: Leadership, _ now: Instant) -> Follower? {
-        let preferred: NodeID? = now >= backoff.nextHandoverAt ? preferredLeader : nil
+        let preferred = now >= backoff.nextHandoverAt ? preferredLeader : nil
         let fit = current.followers.filter { follower in
             if relievesStarvation(follower, now) { return isFitForStarvingLeader(follower, now) }
             return (hasFasterDisk(follower) || follower.node == preferred) && isFit(follower, now)
         }
-        let targets: [Follower] = fit.filter { reachesEnough($0) && !hasSlowerDisk($0) }
+        let targets = fit.filter { reachesEnough($0) && !hasSlowerDisk($0) }
         if let target = targets.first(where: { $0.node == preferred }) ?? targets.max(by: { rank($0) < rank($1) }) { return target }
         return hasFreeSpace ? nil : current.followers.first { isFit($0, now) }
     }
@@ -32,7 +32,7 @@ extension Group {
     }
 
     mutating func beginHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
-        let timeout: TimeSpan = settings.handoverTimeout + (farRoundTrip(to: target) ?? .zero)
+        let timeout = settings.handoverTimeout + (farRoundTrip(to: target) ?? .zero)
         leadership?.beginHandover(to: target, deadline: now + timeout)
         output.notices.append(.handsOver(to: target))
         // A slow disk or a starving node may not finish the open slots before the deadline. The successor recovers them.
@@ -60,7 +60,7 @@ extension Group {
         guard let release = leadership?.release else { return }
         if let roundTrip = farRoundTrip(to: target) {
             // The target's first heartbeat arrives after two round trips. No other replica should campaign before then.
-            let span: TimeSpan = settings.lease * timeoutFactor() + roundTrip * 2
+            let span = settings.lease * timeoutFactor() + roundTrip * 2
             sendHeartbeats(now, askingFor: span, &output)
             grant.extend(for: release.ballot, until: now + span)
         }
@@ -99,8 +99,8 @@ extension Group {
     /// Ranks a possible successor. An up-to-date table counts most, then reach, then free disk space, then the speed of the disk.
     private func rank(_ follower: Follower) -> (fitness: Int, acknowledged: Slot, order: Int) {
         let canAnswer = follower.appliedUpTo.distance(to: appliedUpTo) <= settings.alpha
-        let diskFitness: Int = (follower.hasFreeSpace ? 2 : 0) + (follower.syncTime ?? .zero < DiskHealth.slowSync ? 1 : 0)
-        let fitness: Int = (canAnswer ? 8 : 0) + (reachesEnough(follower) ? 4 : 0) + diskFitness
+        let diskFitness = (follower.hasFreeSpace ? 2 : 0) + (follower.syncTime ?? .zero < DiskHealth.slowSync ? 1 : 0)
+        let fitness = (canAnswer ? 8 : 0) + (reachesEnough(follower) ? 4 : 0) + diskFitness
         return (fitness, follower.acknowledged, -Int(follower.node.rawValue))
     }
 

@@ -3,7 +3,7 @@ extension Group {
     mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, isCrowded: Bool = false, _ output: inout Output) {
         excuseHolders(now, &output)
         guard let current = leadership else { return }
-        let stallLimit: TimeSpan = settings.stallLimit + settings.addedTime
+        let stallLimit = settings.stallLimit + settings.addedTime
         if let stall = ledgerStall(at: now), stall > stallLimit { return resign(.ledgerStalled(stall), now, &output) }
         // A successor would be no better while all tables are busy with the same entry.
         if let since = table.busySince, now - since > stallLimit,
@@ -14,7 +14,7 @@ extension Group {
         let heardAt = max(confirmedAt ?? current.since, current.since)
         if heardAt > current.since, heardAt > now - settings.usualTimeout { election.noteNearQuorum() }
         // On a node with many active leaders, late replies wait in its own queue, and an election would only add to the load.
-        let silenceMax: TimeSpan = settings.usualTimeout * 2 * max(isCrowded ? 5 : 1, longEntryFactor()) + settings.addedTime
+        let silenceMax = settings.usualTimeout * 2 * max(isCrowded ? 5 : 1, longEntryFactor()) + settings.addedTime
         if now - heardAt > silenceMax + election.allowance, heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
         }
@@ -59,13 +59,13 @@ extension Group {
         let confirmed = confirmedAt
         let horizon: Slot = horizon
         // The node's shared heartbeats, and the read leases of a large group, need a lease of full length to start from.
-        let isFull: Bool = offer != nil || isCrowded || settings.backoff > 1 || settings.reads == .everywhere && otherVotesNeeded > 1
+        let isFull = offer != nil || isCrowded || settings.backoff > 1 || settings.reads == .everywhere && otherVotesNeeded > 1
         let wanted: TimeSpan =
             !settings.leasedReads ? .zero : isFull ? settings.lease : current.leaseSpans.shortest(interval: interval, settings)
-        let lease: TimeSpan = leadership?.leaseSpans.ask(for: wanted, at: now, lastAskedAt: current.lastHeartbeat, settings) ?? .zero
+        let lease = leadership?.leaseSpans.ask(for: wanted, at: now, lastAskedAt: current.lastHeartbeat, settings) ?? .zero
         // The leader relies only on `lease`. A longer grant just keeps the followers from starting an election.
-        let longest: TimeSpan = longGrant ?? settings.lease * timeoutFactor()
-        let askedLease: TimeSpan = longest > settings.lease ? longest : lease
+        let longest = longGrant ?? settings.lease * timeoutFactor()
+        let askedLease = longest > settings.lease ? longest : lease
         if current.isReady, let confirmed {
             // A leader probes itself. Its horizon covers everything acknowledged while it certainly led.
             freshness.note(probe: holdsLease ? now : min(confirmed, now), needs: horizon, appliedUpTo: table.appliedUpTo)
@@ -75,7 +75,7 @@ extension Group {
             let probe = leadership?.followers[index].answerProbe(of: boot, confirmedAt: confirmed, holdsLease: holdsLease)
             let acknowledged = Acknowledgement(ballot: current.ballot, upTo: follower.acknowledged)
             // A follower accepts an offer of quiescence once it has applied what is announced, so an offer needs the whole index.
-            let announced: Slot = offer == nil ? follower.window.announcement(of: chosenUpTo, in: log) : chosenUpTo
+            let announced = offer == nil ? follower.window.announcement(of: chosenUpTo, in: log) : chosenUpTo
             let message = Heartbeat(
                 ballot: current.ballot, ballotFirst: current.first, chosenUpTo: announced, sentAt: now,
                 lease: askedLease,
@@ -115,12 +115,12 @@ extension Group {
         let wasSilent = leadership?.followers[index].hasGoneSilent(at: now, settings) == true
         let boot = peers[memberID.node]?.boot ?? .unknown
         let ownReach = reach
-        let confirmedBefore: Instant? = confirmedAt
-        let lease: TimeSpan = leadership?.leaseSpans.span(askedAt: message.sentAt) ?? .zero
+        let confirmedBefore = confirmedAt
+        let lease = leadership?.leaseSpans.span(askedAt: message.sentAt) ?? .zero
         leadership?.followers[index].record(message, lease: lease, boot: boot, settings, at: now)
         if confirmedAt != confirmedBefore { leadership?.leaseSpans.noteRenewal(after: now - message.sentAt, at: now, settings) }
         // A learner gets its vote only within α slots of the leader.
-        let lagMax: Int = chosen.isVoter(memberID) ? .max : settings.alpha
+        let lagMax = chosen.isVoter(memberID) ? .max : settings.alpha
         if settings.pacesCatchUp {
             leadership?.followers[index].pace.review(leader: table.appliedUpTo, follower: message.appliedUpTo, lagMax: lagMax, at: now)
         }

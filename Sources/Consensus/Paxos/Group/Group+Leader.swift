@@ -132,7 +132,7 @@ extension Group {
     mutating func advanceChosen(_ now: Instant, _ output: inout Output) {
         guard let leadership else { return }
         while true {
-            var end: Slot = min(acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next)), leadership.acknowledgedByHolders)
+            var end = min(acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next)), leadership.acknowledgedByHolders)
             if let last = chosen.lastSlot(governedWith: chosenUpTo.next) { end = min(end, last) }
             guard end > chosenUpTo else { return }
             invariant(end <= chosenUpTo.advanced(by: settings.alpha), "no slot is proposed before its configuration is known")

@@ -55,7 +55,7 @@ extension Group {
     }
 
     mutating func learnEarly(_ now: Instant) {
-        let own: Acknowledgement = durability.acknowledgement
+        let own = durability.acknowledgement
         guard acceptor.markedUpTo > chosenUpTo, own.ballot == acceptor.ballot, !isChangeInFlight, let configuration else { return }
         learn(chosenUpTo: acceptor.learner.chosenUpTo(own: own.upTo, of: identity.node, in: configuration), now)
     }

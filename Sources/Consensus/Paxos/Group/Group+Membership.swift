@@ -27,7 +27,7 @@ extension Group {
         }
         if let memberRequest, now < memberRequest.expiresAt { return changeMembers(to: memberRequest.nodes, now, &output) }
         guard let learner = newest.configuration.nextLearner, !isChangeInFlight else { return }
-        let next: Configuration = newest.configuration.next(with: Configuration.Member(learner.memberID))
+        let next = newest.configuration.next(with: Configuration.Member(learner.memberID))
         // If the quorum stays the same, no write has to wait for the new voter. So it need not prove that it keeps up.
         guard hasCaughtUp(learner, now) || next.quorum == newest.configuration.quorum && isCurrent(learner, now) else { return }
         output.notices.append(.promotes(learner.node))
@@ -63,7 +63,7 @@ extension Group {
         guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNoMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
         // A group that an earlier release created with witnesses may have lost a member before it could raise its level.
-        let supported: FeatureLevel = hasWitnesses ? max(level, .v2) : level
+        let supported = hasWitnesses ? max(level, .v2) : level
         guard newcomer.level >= supported else { return .refused(.isTooOld(for: supported)) }
         if newcomer.memberID.incarnation.isWitness, supported < .v2 { return .refused(.levelIsTooLow) }
         // The lost incarnation loses its vote immediately. Otherwise no replica could make up for that vote while the learner catches up.

@@ -40,7 +40,7 @@ extension Group {
         guard isBootstrapped, isForMe, isKnown, hasOtherIncarnation || peers.admit(sender) else {
             // The introduction lets the sender address its next messages correctly, and reveals if either replica is no longer a member. An
             // introduction never gets this correction, so two replicas can't correct each other for ever.
-            let mayJoin: Bool = bootstrap.overhear(envelope) && catchUp.snapshot == nil
+            let mayJoin = bootstrap.overhear(envelope) && catchUp.snapshot == nil
             introduce(
                 to: sender.node, wantsAnswer: mayJoin || isBootstrapped && !isKnown && envelope.configuration > newest?.number ?? 0, &output
             )

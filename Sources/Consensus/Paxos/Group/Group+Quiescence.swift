@@ -16,7 +16,7 @@ extension Group {
     var quiescenceEndsAt: Instant? {
         guard let quiescence else { return nil }
         guard case .leads(let since) = quiescence else { return .distantFuture }
-        let end: Instant = since + settings.quiescenceMax - settings.quiescenceMax / 64 * Int64(identity.incarnation.rawValue % 32)
+        let end = since + settings.quiescenceMax - settings.quiescenceMax / 64 * Int64(identity.incarnation.rawValue % 32)
         return backoff.nextHandoverAt > since ? min(end, backoff.nextHandoverAt) : end
     }
 
@@ -52,7 +52,7 @@ extension Group {
         else { return false }
         return leadership.followers.allSatisfy { follower in
             let isCurrent = follower.acknowledged == leadership.last && follower.appliedUpTo == leadership.last
-            let isPreferred: Bool = follower.node == preferredLeader && !hasSlowerDisk(follower) && now >= backoff.nextHandoverAt
+            let isPreferred = follower.node == preferredLeader && !hasSlowerDisk(follower) && now >= backoff.nextHandoverAt
             let isFaster = hasFasterDisk(follower) || relievesStarvation(follower, now)
             let mayTakeOver = canLead(follower) && (isPreferred || follower.reachesMoreSince != nil || isFaster)
             guard isVoter(follower) else { return false }

@@ -32,8 +32,8 @@ extension Group {
 
     private mutating func grantReadLease(at index: Int, answering reply: HeartbeatReply, _ now: Instant, _ output: inout Output) {
         guard let followers = leadership?.followers else { return }
-        let node: NodeID = followers[index].node
-        let ends: [Instant] = followers.filter { $0.node != node && isVoter($0) }.compactMap(\.grantEnd)
+        let node = followers[index].node
+        let ends = followers.filter { $0.node != node && isVoter($0) }.compactMap(\.grantEnd)
         guard let span = settings.readLease(from: now, otherGrants: ends, grantsNeeded: otherVotesNeeded) else { return }
         noteReadLease(at: index, until: now + settings.grantSpan(for: span))
         guard let slot = leadership?.followers[index].holder.admittedAfter else { return }
@@ -51,7 +51,7 @@ extension Group {
     /// Stops waiting for the holders whose read leases must have expired.
     mutating func excuseHolders(_ now: Instant, _ output: inout Output) {
         guard now >= leadership?.firstReadLeaseEnd ?? .distantFuture, let followers = leadership?.followers else { return }
-        let acknowledged: Slot = acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next))
+        let acknowledged = acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next))
         for (index, follower) in followers.enumerated() where now >= follower.holder.endsAt ?? .distantFuture {
             leadership?.followers[index].holder.excuse(hasHeldUpWrites: follower.acknowledged < acknowledged, at: now)
         }
@@ -65,7 +65,7 @@ extension Group {
         guard settings.leasedReads, message.probe <= now, message.probe >= freshness.notBefore ?? message.probe else { return }
         guard envelope.configuration == configuration?.number, !isChangeInFlight else { return }
         guard acceptor.upTo >= message.needs, chosenUpTo.next >= acceptor.first else { return }
-        let end: Instant = message.probe + message.lease
+        let end = message.probe + message.lease
         acceptor.lease = HeldLease(since: acceptor.lease?.since ?? message.probe, endsAt: max(acceptor.lease?.endsAt ?? end, end))
     }
 

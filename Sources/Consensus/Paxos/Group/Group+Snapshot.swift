@@ -28,7 +28,7 @@ extension Group {
         let follower = members.first {
             $0.isVoter && !$0.isWitness && $0.node != admission.sender && peers[$0.node]?.incarnation == $0.incarnation
         }
-        let source: NodeID = isWitness ? admission.sender : follower?.node ?? envelope.from.node
+        let source = isWitness ? admission.sender : follower?.node ?? envelope.from.node
         catchUp.awaitSnapshot(atLeast: max(admission.slot, appliedUpTo.next), from: source, at: now)
         nextIntroduction = now
     }

@@ -128,7 +128,7 @@ package struct NodeLeases: Hashable, Sendable {
         var firstLeaseEnd = Instant.distantFuture
         let (lapsedBefore, silentBefore) = (now - settings.addedTime, now - settings.peerTimeout)
         for (number, entry) in led where entry.since < now {
-            let leaseEnd: Instant = entry.leaseEnd
+            let leaseEnd = entry.leaseEnd
             if leaseEnd > lapsedBefore, entry.followers.allSatisfy({ $0.repliedAt >= silentBefore }) {
                 firstLeaseEnd = min(firstLeaseEnd, leaseEnd)
                 for follower in entry.followers { named[follower.node, default: GroupSet()].insert(number) }
@@ -138,14 +138,14 @@ package struct NodeLeases: Hashable, Sendable {
             }
         }
         // Wake a follower now if its election is due before the next tick.
-        let nextTick: Instant = now + settings.heartbeatInterval
-        let contactNeededSince: Instant = nextTick - settings.electionTimeout
+        let nextTick = now + settings.heartbeatInterval
+        let contactNeededSince = nextTick - settings.electionTimeout
         for (number, entry) in followed {
             let isElectionDue = entry.contactAt < contactNeededSince && entry.grantedUntil < nextTick
             if isElectionDue || entry.awaitsRecovery && starvation == 1 { output.wake.append(number) }
         }
         output.wake.sort()
-        let grants: [NodeID: NodeReadGrants] = renewReadLeases(in: withHolders)
+        let grants = renewReadLeases(in: withHolders)
         output.messages = named.sorted { $0.key < $1.key }.map { node, groups in
             let message = NodeHeartbeat(
                 sentAt: time(now), lease: settings.lease * backoff, groups: groups,
@@ -158,9 +158,9 @@ package struct NodeLeases: Hashable, Sendable {
     /// The probe that the next heartbeat may echo. Every group in that heartbeat must still have led after the probe arrived.
     private mutating func answerProbe(of node: NodeID, arrivedBefore leaseEnd: Instant) -> ProcessTime? {
         guard let newest = probes[node] else { return nil }
-        let waiting: Probe = waitingProbes.removeValue(forKey: node) ?? newest
+        let waiting = waitingProbes.removeValue(forKey: node) ?? newest
         if newest.arrivedAt < leaseEnd { return newest.time }
-        let isConfirmed: Bool = waiting.arrivedAt < leaseEnd
+        let isConfirmed = waiting.arrivedAt < leaseEnd
         waitingProbes[node] = isConfirmed ? newest : waiting
         return isConfirmed ? waiting.time : nil
     }

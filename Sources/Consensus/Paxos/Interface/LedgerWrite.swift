@@ -69,8 +69,8 @@ package struct SyncReceipt: Hashable, Sendable {
     let syncTime: TimeSpan?
 
     package init(committed write: LedgerWrite, within time: TimeSpan = .zero) {
-        let hasSynced: Bool = write.promise != nil || write.chosenUpTo != nil || !write.entries.isEmpty
-        let byteCount: Int = write.entries.reduce(0) { $0 + $1.entry.byteCount }
+        let hasSynced = write.promise != nil || write.chosenUpTo != nil || !write.entries.isEmpty
+        let byteCount = write.entries.reduce(0) { $0 + $1.entry.byteCount }
         syncTime = hasSynced ? time / Int64(1 + byteCount / (256 << 10)) : nil
         upTo = write.number
         chosenUpTo = write.chosenUpTo

@@ -22,8 +22,8 @@ package struct BackoffFactor: Hashable, Sendable {
     /// - Parameter needed: the factor that would have avoided this failure, if that is known. The factor rises no further, and a smaller
     ///   need does not delay its recovery.
     package mutating func recordFailure(needing needed: Int64 = .max, at now: Instant) {
-        let count: Int = failures(at: now)
-        let factor: Int64 = Self.factor(after: count)
+        let count = failures(at: now)
+        let factor = Self.factor(after: count)
         guard needed > max(factor / 2, 1) else { return }
         failureCount = factor < min(needed, maximum) ? count + 1 : count
         failedAt = now

@@ -34,17 +34,17 @@ struct CatchUpPace: Hashable, Sendable {
     mutating func review(leader: Slot, follower: Slot, lagMax: Int, at now: Instant) {
         let next = Sample(takenAt: now, leader: leader, follower: follower)
         guard let last = sample else { return sample = follower < leader ? next : nil }
-        let lag: Int = follower.distance(to: leader)
+        let lag = follower.distance(to: leader)
         if lag <= min(appliedRate / 5, lagMax / 2) { share = 1 }
         guard now - last.takenAt >= Self.interval else { return }
         sample = next
         func rate(from first: Slot, to end: Slot) -> Int { Int(Double(first.distance(to: end)) * 1000 / (now - last.takenAt).milliseconds) }
-        let written: Int = rate(from: last.leader, to: leader)
+        let written = rate(from: last.leader, to: leader)
         appliedRate = rate(from: last.follower, to: follower)
         guard share < 1 || follower < last.leader || lag > lagMax else { return overtaking = nil }
         guard written >= Self.rateMin else { return share = 1 }
         if let overtaking, follower < overtaking.slot { return share = now < overtaking.slowsUntil ? Self.shareMin : 1 }
-        let wanted: Double = share * 0.75 * Double(appliedRate) / Double(written)
+        let wanted = share * 0.75 * Double(appliedRate) / Double(written)
         if share < 1, wanted < Self.shareMin {
             guard share == Self.shareMin, appliedRate <= written else { return share = Self.shareMin }
             restsUntil = now + Self.restTime

@@ -26,7 +26,7 @@ struct DiskHealth: Hashable, Sendable {
     var syncTime: TimeSpan { slowTime ?? (suspectedSince != nil ? average : min(average, Self.slowSync - .milliseconds(1))) }
 
     mutating func record(syncTime time: TimeSpan, at now: Instant) {
-        let isSlow: Bool = time >= Self.slowSync
+        let isSlow = time >= Self.slowSync
         recent = recent << 1 | (isSlow ? 1 : 0)
         average = (average * 3 + time) / 4
         suspectedSince = recent.nonzeroBitCount >= 4 ? suspectedSince ?? now : nil
@@ -54,7 +54,7 @@ struct DiskHealth: Hashable, Sendable {
 
     private mutating func foundSlow(at now: Instant) {
         if slowTime == nil {
-            let isRelapse: Bool = foundSlowAt.map { now - $0 < Self.relapseTime } ?? false
+            let isRelapse = foundSlowAt.map { now - $0 < Self.relapseTime } ?? false
             recoveryTime = isRelapse ? min(recoveryTime * 2, Self.recoveryTimes.upperBound) : Self.recoveryTimes.lowerBound
         }
         slowTime = max(average, Self.slowSync)

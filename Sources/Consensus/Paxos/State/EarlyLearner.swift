@@ -22,10 +22,10 @@ struct EarlyLearner: Hashable, Sendable {
     /// The highest marked slot that a quorum and all holders have acknowledged. `own` is the acknowledgement of this replica, `node`.
     func chosenUpTo(own: Slot, of node: NodeID, in configuration: Configuration) -> Slot {
         guard let mark else { return .none }
-        var end: Slot = min(mark.upTo, own)
+        var end = min(mark.upTo, own)
         var slots: [Slot] = []
         for member in configuration.members where member.isVoter {
-            let slot: Slot = member.node == node ? own : member.node == mark.ballot.node ? mark.upTo : acknowledged(by: member.memberID)
+            let slot = member.node == node ? own : member.node == mark.ballot.node ? mark.upTo : acknowledged(by: member.memberID)
             if mark.holders.contains(member.node) { end = min(end, slot) }
             slots.append(slot)
         }

@@ -43,7 +43,7 @@ struct ElectionTimer: Hashable, Sendable {
 
     /// - Parameter timeoutFactor: how many times longer than usual a leader may be silent.
     func campaignsAt(notBefore grantEnd: Instant, timeoutFactor: Int64, _ settings: Settings) -> Instant {
-        let earliest: Instant = max(grantEnd, backsOffUntil)
+        let earliest = max(grantEnd, backsOffUntil)
         if let crash = crashNoticedAt(settings) { return max(crash, earliest) }
         let jitter = TimeSpan(nanoseconds: standsFirst ? 0 : Int64(random % UInt64(max(1, settings.electionJitter.nanoseconds))))
         return max(contactAt + settings.usualTimeout * timeoutFactor, earliest) + jitter

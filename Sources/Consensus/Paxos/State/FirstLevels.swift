@@ -15,7 +15,7 @@ struct FirstLevels: Hashable, Sendable {
     mutating func learn(from message: Introduction, of sender: ReplicaIdentity) {
         // Every link starts with the wire version of release 0.1.0, which carries no level. Only that release's boots lack a random number.
         guard message.recollection != nil || !sender.boot.hasNumber else { return }
-        let isOfAll: Bool = message.stage == .ready && message.supportedLevel >= .v4
+        let isOfAll = message.stage == .ready && message.supportedLevel >= .v4
         for memberID in isOfAll ? message.members.map(\.memberID) : [sender.memberID]
         where levels[memberID] ?? .v1 <= message.supportedLevel {
             levels = levels.filter { $0.key.node != memberID.node }
@@ -25,7 +25,7 @@ struct FirstLevels: Hashable, Sendable {
 
     /// The highest level that all these members support. Nil while that is unknown.
     func common(to members: [Configuration.Member]) -> FeatureLevel? {
-        let known: [FeatureLevel] = members.compactMap { levels[$0.memberID] }
+        let known = members.compactMap { levels[$0.memberID] }
         return known.count == members.count || known.contains(.v1) ? known.min() : nil
     }
 }

@@ -106,7 +106,7 @@ struct Leadership: Hashable, Sendable {
         let intact = followers.lazy.filter {
             !$0.hasGoneSilent(at: now, settings) && $0.hasFreeSpace && $0.syncTime ?? .zero < DiskHealth.slowSync
         }
-        let slowest: Follower? = intact.filter { $0.pace.share < 1 }.min { $0.pace.share < $1.pace.share }
+        let slowest = intact.filter { $0.pace.share < 1 }.min { $0.pace.share < $1.pace.share }
         pauses.advance(by: now - lastHeartbeat, share: slowest?.pace.share ?? 1)
         return exchange(&pacedFor, with: slowest?.node) == slowest?.node ? nil : .slowsWrites(for: slowest?.node)
     }

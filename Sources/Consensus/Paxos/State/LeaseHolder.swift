@@ -32,9 +32,9 @@ struct LeaseHolder: Hashable, Sendable {
     /// Decides on a read lease from the follower's reply to the heartbeat of `sentAt`. Lateness is measured between two send times on the
     /// leader, so network distance does not count.
     mutating func review(acknowledged: Slot, last: Slot, sentAt: Instant, _ settings: Settings, at now: Instant) -> Verdict {
-        let isOwed: Bool = acknowledged < sample?.slot ?? .none
-        let age: TimeSpan = sample.map { sentAt - $0.takenAt } ?? .zero
-        let isLate: Bool = isOwed && age > settings.lease / 3
+        let isOwed = acknowledged < sample?.slot ?? .none
+        let age = sample.map { sentAt - $0.takenAt } ?? .zero
+        let isLate = isOwed && age > settings.lease / 3
         if holdsLease {
             expect(last, acknowledged: acknowledged, at: now)
             return isLate ? .refuse : .grant

@@ -74,7 +74,7 @@ struct Log: Hashable, Sendable {
     }
 
     private mutating func count(_ entry: Entry?, times factor: Int) {
-        let bytes: Int = entry?.byteCount ?? 0
+        let bytes = entry?.byteCount ?? 0
         byteCount += factor * bytes
         if bytes >= Settings.longEntryBytes { longByteCount += factor * bytes }
     }

@@ -48,7 +48,7 @@ struct SendWindow: Hashable, Sendable {
     }
 
     mutating func sent(_ entries: [Entry], _ settings: Settings, at now: Instant) {
-        let byteCount: Int = entries.byteCount
+        let byteCount = entries.byteCount
         if byteCount >= settings.streamBytesMin { streamed.sent(next...next.advanced(by: entries.count - 1)) }
         next = next.advanced(by: entries.count)
         if next.previous > sentUpTo {

@@ -37,7 +37,7 @@ struct StreamedMessages: Hashable, Sendable {
     func isLossProven(byAcknowledgementUpTo slot: Slot) -> Bool { slot == probeEnd }
 
     mutating func acknowledge(upTo slot: Slot) {
-        let arrivedCount: Int = messages.prefix { $0.upperBound <= slot }.count
+        let arrivedCount = messages.prefix { $0.upperBound <= slot }.count
         messages.removeFirst(arrivedCount)
         if arrivedCount > 0 { isBroken = false }
         if let end = probeEnd, end <= slot { probeEnd = nil }
@@ -47,10 +47,10 @@ struct StreamedMessages: Hashable, Sendable {
     mutating func planRepair(of missing: Slot, in log: Log, stall: TimeSpan, _ settings: Settings) -> Repair {
         guard !isBroken, let oldest = messages.first, log[missing] != nil else { return .assumeLoss }
         guard oldest.contains(missing) else { return .resend(through: oldest.lowerBound.previous) }
-        let entries: [Entry] = log.entries(from: missing, through: oldest.upperBound, byteLimit: settings.messageBytesMax)
+        let entries = log.entries(from: missing, through: oldest.upperBound, byteLimit: settings.messageBytesMax)
         // A probe sent by datagram could overtake its message, so add entries until the probe is too long for a datagram.
-        var probeCount: Int = 0
-        var probeBytes: Int = 0
+        var probeCount = 0
+        var probeBytes = 0
         for entry in entries where probeBytes < settings.streamBytesMin {
             probeCount += 1
             probeBytes += entry.byteCount
@@ -58,7 +58,7 @@ struct StreamedMessages: Hashable, Sendable {
         guard probeBytes * Self.probeFraction <= entries.byteCount else {
             return stall < settings.crossingTimeMax(byteCount: entries.byteCount) ? .wait : .assumeLoss
         }
-        let end: Slot = missing.advanced(by: probeCount - 1)
+        let end = missing.advanced(by: probeCount - 1)
         probeEnd = end
         return .resend(through: end)
     }

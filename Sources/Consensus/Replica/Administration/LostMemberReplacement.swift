@@ -34,11 +34,11 @@ struct LostMemberReplacement {
         }
         // Replace the member only with an empty replica. Joining installs a snapshot, which would overwrite the data of a former member or
         // of a restored directory.
-        let isEmpty: Bool = envelope.configuration == 0 && message.origin == .empty
+        let isEmpty = envelope.configuration == 0 && message.origin == .empty
         guard group.leads != nil, message.stage == .notMember, isEmpty, let lost = group.configuration?.member(envelope.from.node) else {
             return nil
         }
-        let newcomer: Incarnation = envelope.from.incarnation
+        let newcomer = envelope.from.incarnation
         return newcomer != lost.incarnation && newcomer.isWitness == lost.incarnation.isWitness ? .replaceLostMember(lost.node) : nil
     }
 

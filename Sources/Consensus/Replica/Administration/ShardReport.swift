@@ -147,12 +147,12 @@ package struct ShardReport: Hashable, Sendable {
         snapshotFetchProgress = snapshots.fetchProgress ?? (isAwaiting ? SnapshotFetch.Progress.none : nil)
         // Report no stall of the table while it replays the log after a start, or while a snapshot is fetched and installed. Both normally
         // take long for a large table.
-        let isServing: Bool = replica.status.isRolledForward && snapshotFetchProgress == nil
-        let busyTime: TimeSpan = now - min(group.tableBusySince ?? now, replica.reads.queue.tableBusySince ?? now)
+        let isServing = replica.status.isRolledForward && snapshotFetchProgress == nil
+        let busyTime = now - min(group.tableBusySince ?? now, replica.reads.queue.tableBusySince ?? now)
         tableStallDuration = isServing && busyTime >= Self.tableStallThreshold ? busyTime : nil
         newestSnapshot = snapshots.newestSnapshot
         snapshotDiskShortage = snapshots.recentDiskShortage
-        let isRecent: Bool = role == .leader || tableStaleness.map { $0 < .milliseconds(10_000) } ?? false
+        let isRecent = role == .leader || tableStaleness.map { $0 < .milliseconds(10_000) } ?? false
         millisecondsAheadOfWallClock = isRecent && !replica.isWitness && !isAwaiting ? replica.expiry.millisecondsAheadOfWallClock : nil
         peers = group.peerProgress
         followerLagTimes = group.peerProgress.filter { $0.repliedAt != nil }.reduce(into: [:]) { times, peer in

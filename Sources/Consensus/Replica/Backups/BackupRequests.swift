@@ -36,7 +36,7 @@ final class BackupRequests {
 
     func makeSnapshot(completion: @escaping (AdministrationReply) -> Void) {
         lastRequestToken += 1
-        let token: UInt64 = lastRequestToken
+        let token = lastRequestToken
         retainedLogStartsByRequest[token] = replica.group.appliedUpTo.next
         let isTaken: Bool = snapshotExchange.tryStartMakingSnapshot { [weak self, shardName] offer in
             self?.snapshotFinished(offer, token)
@@ -133,7 +133,7 @@ final class BackupRequests {
         guard logReadsInFlight < Self.pendingRequestsPerKindMax else { return completion(logBusyReply) }
         logHolds.retainLog(from: slot, at: replica.timing.now)
         // Return only entries that have been passed to the table. Beyond those, the ledger may still have a value that was not chosen.
-        let last: Slot = replica.group.handedUpTo
+        let last = replica.group.handedUpTo
         guard slot <= last else { return completion(.encodedResult(LogPage([], lastAvailableSlot: last).bytes)) }
         let gone: AdministrationReply = .error("this node's log of \(shardName) does not have slot \(slot) any more: ask another node")
         logReadsInFlight += 1

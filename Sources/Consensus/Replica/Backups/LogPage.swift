@@ -35,7 +35,7 @@ extension LogPage: ByteForm {
     package init(from reader: inout ByteReader) throws(CodingError) {
         lastAvailableSlot = Slot(try reader.read(UInt64.self))
         entries = try reader.readList(Self.decodeEntry(from:))
-        let hasGap: Bool = zip(entries, entries.dropFirst()).contains { $0.slot.next != $1.slot }
+        let hasGap = zip(entries, entries.dropFirst()).contains { $0.slot.next != $1.slot }
         guard !hasGap else { throw .malformed("a page of the log, which has a gap") }
     }
 

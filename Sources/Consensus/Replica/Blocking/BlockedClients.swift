@@ -125,7 +125,7 @@ final class BlockedClients {
 
     private func checkForAvailableElements() {
         guard !isElementCheckInFlight, elementCheckRetryAt == nil else { return }
-        let questions: [AwaitElements] = queues.takeWakeConditionsToCheck(atMost: Self.conditionsPerCheckMax)
+        let questions = queues.takeWakeConditionsToCheck(atMost: Self.conditionsPerCheckMax)
         guard !questions.isEmpty else { return }
         isElementCheckInFlight = true
         readLocalTable(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [weak self] outcome in

@@ -56,7 +56,7 @@ final class BlockedKeyTypeChecks {
             guard !waiter.isRemovedFromQueues else { continue }
             // A node sends a request again if the answer is overdue. If a read for the same request is in flight already, let it serve
             // both.
-            let earlier: ReadKind? = readsInFlight[waiter.id]?.read
+            let earlier = readsInFlight[waiter.id]?.read
             readsInFlight[waiter.id] = (waiter, earlier ?? read)
             guard earlier == nil else { continue }
             let questions: [Command] = waiter.wakeConditions.map {

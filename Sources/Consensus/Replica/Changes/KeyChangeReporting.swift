@@ -38,7 +38,7 @@ final class KeyChangeReporting {
     /// subscription is confirmed only once an empty read, queued behind that switch, has been answered.
     func subscribe(_ node: NodeID, readingFrom shard: some CommandExecutor) {
         guard replica.hasTable else { return }
-        let isNew: Bool = publisher.subscribe(node, firstMessageNumber: timing.random(), at: timing.now)
+        let isNew = publisher.subscribe(node, firstMessageNumber: timing.random(), at: timing.now)
         turnReportingOnOrOff()
         guard isNew else { return publisher.confirmSubscription(of: node) }
         shard.execute(.query(.read(CountExisting(keys: []))), isLocal: true) { [publisher] _ in publisher.confirmSubscription(of: node) }

@@ -151,7 +151,7 @@ package struct GroupClock {
         let recent: [NodeID] = electorate.voters.filter { node in
             wallClockLastHeardAt[node].map { now - $0 <= Self.quorumWallTimeTolerance } ?? false
         }
-        let leads: [Int64] = recent.compactMap { wallClockOffsetsFromMonotonic[$0] }.sorted(by: >)
+        let leads = recent.compactMap { wallClockOffsetsFromMonotonic[$0] }.sorted(by: >)
         guard leads.count >= electorate.quorumSize, electorate.quorumSize > 0 else { return .unknown }
         for (latest, reached) in zip(leads, leads.dropFirst(electorate.quorumSize - 1))
         where latest - reached <= Self.quorumWallTimeTolerance.nanoseconds {
@@ -163,7 +163,7 @@ package struct GroupClock {
     /// Forgets the time and all wall clock readings, and keeps only `clockResetOffset`. They are stored relative to the monotonic clock,
     /// which stood still while the machine was paused.
     package mutating func resetAfterMachinePause() {
-        let kept: ClockOffset = totalClockSetback
+        let kept = totalClockSetback
         self = GroupClock()
         totalClockSetback = kept
     }

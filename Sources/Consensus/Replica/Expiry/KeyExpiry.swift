@@ -204,13 +204,13 @@ final class KeyExpiry {
                 clock.advance(toAtLeast: clock.totalClockSetback.groupTime(of: wall), at: timing.now)
             }
         }
-        let isLogAhead: Bool = report.newestAppliedEntryTime > groupClockTime ?? .max
+        let isLogAhead = report.newestAppliedEntryTime > groupClockTime ?? .max
         clock.advance(toAtLeast: report.newestAppliedEntryTime, at: timing.now)
         if isLeader, isLogAhead { warnIfAheadOfWallClocks() }
         leaderState.nextKeyExpiryTime = report.nextKeyExpiryTime
         leaderState.removalsLagBehindTTLWrites = report.removalsLagBehindTTLWrites
         guard let expired = report.expiredKeys else { return }
-        let search: ExpiredKeySearch? = leaderState.runningSearch.take()
+        let search = leaderState.runningSearch.take()
         guard isLeader, !expired.isEmpty else { return }
         proposeRemovals(
             KeyRemovalCost.splitIntoLogEntries(expired, fieldCounts: report.expiredHashFieldCounts), isRateLimited: search == .rateLimited)
@@ -220,7 +220,7 @@ final class KeyExpiry {
         // Give the entries at least the time of the search, even if the clock has been slewed back since. With an earlier time they would
         // not delete the keys, and the table would not report those keys again.
         guard let time = groupClockTime.map({ max($0, leaderState.lastSearchGroupClockTime) }) else { return }
-        let count: Int = removals.reduce(0) { $0 + proposeRemoval(of: $1, at: time) }
+        let count = removals.reduce(0) { $0 + proposeRemoval(of: $1, at: time) }
         invariant(count > 0, "a search that finds keys leads to an entry")
         leaderState.pendingRemovalEndsSearchFlags += repeatElement(false, count: count - 1)
         leaderState.pendingRemovalEndsSearchFlags.append(isPaced)
@@ -307,7 +307,7 @@ final class KeyExpiry {
     /// Proposes the removal of these keys, and returns how many entries that takes.
     @discardableResult private func proposeRemoval(of keys: [Key], at time: UInt64) -> Int {
         leaderState.newestProposedClockTime = max(leaderState.newestProposedClockTime, time)
-        let commands: [[UInt8]] = limits.removalCommands(ofExpiredKeys: keys, at: time, level: featureLevel)
+        let commands = limits.removalCommands(ofExpiredKeys: keys, at: time, level: featureLevel)
         for command in commands { proposals.addInternalCommand(command, of: node) }
         timing.scheduleEndOfIteration()
         return commands.count

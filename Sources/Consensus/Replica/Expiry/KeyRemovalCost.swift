@@ -21,11 +21,11 @@ package enum KeyRemovalCost {
     /// Divides expired keys among the log entries that will remove them. A hash with many expired fields appears in several entries.
     static func splitIntoLogEntries(_ keys: [Key], fieldCounts: [Key: Int]) -> [[Key]] {
         var entries: [[Key]] = []
-        var fieldBudget: Int = 0
+        var fieldBudget = 0
         for key in keys {
-            var fieldsLeft: Int = fieldCounts[key] ?? 0
+            var fieldsLeft = fieldCounts[key] ?? 0
             repeat {
-                let count: Int = min(fieldsLeft, hashFieldsPerLogEntryMax)
+                let count = min(fieldsLeft, hashFieldsPerLogEntryMax)
                 if count > fieldBudget || entries.last?.count ?? keysPerLogEntryMax == keysPerLogEntryMax {
                     entries.append([])
                     fieldBudget = hashFieldsPerLogEntryMax

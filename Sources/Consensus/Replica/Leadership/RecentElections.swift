@@ -24,7 +24,7 @@ struct RecentElections {
     /// Returns the number of elections in the last two minutes if the leadership is unstable: there were many, and the last one is recent.
     /// Otherwise returns nil.
     func countIfUnstable(at now: Instant) -> Int? {
-        let count: Int = electionTimes.count { now - $0 <= Self.countingWindow }
+        let count = electionTimes.count { now - $0 <= Self.countingWindow }
         guard count >= Self.unstableElectionCountMin, let last = electionTimes.last, now - last < Self.stableLeaderTenureMin else {
             return nil
         }

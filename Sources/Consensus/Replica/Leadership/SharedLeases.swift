@@ -54,10 +54,10 @@ package final class SharedLeases: Sendable {
     package func tick(_ clocks: any Clocks) -> NodeLeases.Output {
         state.withLock { state in
             state.checkForMachinePause(clocks)
-            let now: Instant = clocks.now
-            let lateness: TimeSpan = now - (exchange(&state.lastTickAt, with: now) ?? now) - tickInterval
-            let delay: TimeSpan = max(lateness, exchange(&state.longestDelaySinceLastTick, with: .zero))
-            let needed: Int64 = 1 + delay.nanoseconds / backoffDelayThreshold.nanoseconds
+            let now = clocks.now
+            let lateness = now - (exchange(&state.lastTickAt, with: now) ?? now) - tickInterval
+            let delay = max(lateness, exchange(&state.longestDelaySinceLastTick, with: .zero))
+            let needed = 1 + delay.nanoseconds / backoffDelayThreshold.nanoseconds
             nodeStallMeter.recordActivity(at: now)
             let absence = nodeStallMeter.takeTotalStallTime()
             if state.hostedShardOrdinals.count > backoffGroupCountThreshold {

@@ -12,7 +12,7 @@ extension ShardLimits {
         // A read that goes through the log, as between a pipeline's writes, gets the same size limit as other reads. Subtracting one byte
         // marks a read from a node without a table. The replicas then know that they have to compute the answer for that node, even if that
         // takes long.
-        let isRead: Bool = level >= .v5 && SessionCommand.isReadOnly(command)
+        let isRead = level >= .v5 && SessionCommand.isReadOnly(command)
         let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : isRead ? remoteReadAnswerBytesMax - 1 : remoteWriteAnswerBytesMax
         // Give reads a low work limit, to waste little: a read that exceeds it is run again from the start on another thread, and every
         // replica has then done the work up to the limit for nothing.

@@ -106,7 +106,7 @@ final class ReplicaLog {
         // While a peer is behind, raise the log's size limit by twice the table's size. The log has to keep all writes that arrive during a
         // snapshot's transfer, and that takes longer for a larger table. An even longer log would take the peer longer than another
         // snapshot (`CatchUpCostModel`).
-        let isAnyBehind: Bool = needed.contains { $0 <= tableDurableUpTo }
+        let isAnyBehind = needed.contains { $0 <= tableDurableUpTo }
         ledger.setExtraLogAllowance(bytes: isAnyBehind ? 2 * tableBytes : 0)
         tableDurableUpTo = slot
         compactedUpTo = max(compactedUpTo, min(upTo, group.storedByAll ?? upTo))

@@ -96,7 +96,7 @@ extension ServiceFailure {
     /// The failure of a read from this node's own table, if that is older than the staleness bound. `age` is nil if the table's age is
     /// unknown.
     static func replicaTooStale(_ shard: String, age: TimeSpan?, bound: TimeSpan) -> ServiceFailure {
-        let state: String = age.map { "is \(Int($0.milliseconds)) ms old" } ?? "can't tell how old it is"
+        let state = age.map { "is \(Int($0.milliseconds)) ms old" } ?? "can't tell how old it is"
         return .replicaTooStale(
             "this datacenter's copy of \(shard) \(state); the bound is \(Int(bound.milliseconds)) ms: READWRITE asks the leader")
     }

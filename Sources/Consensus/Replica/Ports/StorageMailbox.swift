@@ -56,7 +56,7 @@ package final class StorageMailbox: Sendable {
         state.withLock { state in
             state.isEventLoopNotified = false
             guard !state.completions.isEmpty else { return [] }
-            let completions: [Completion] = exchange(&state.completions, with: [])
+            let completions = exchange(&state.completions, with: [])
             guard completions.indices.contains(where: { !exists(completions[$0].ordinal) }) else { return completions }
             state.completions = completions.filter { !exists($0.ordinal) }
             return completions.filter { exists($0.ordinal) }

@@ -64,7 +64,7 @@ final class FailedAttempts {
     }
 
     func recordProposedRun(of call: ProcedureCall, _ usage: ScriptTableView.Usage, at now: Instant) {
-        let current: ScriptClaim = claim(of: call.id)
+        let current = claim(of: call.id)
         setClaim(current, of: call.id, at: now)
         let predecessor = CommandID(session: call.id.session, sequence: call.previousSequenceInSession)
         claimsByCommand[call.id]?.afterConflict = (current.afterConflict(usage), predecessor)

@@ -117,7 +117,7 @@ final class LogTail {
             for key in lockedKeys { unappliedLog.lastLockIndexByKey[key] = index }
         }
         var keys: [HashedKey] = []
-        let named: [Key] = Self.keysToIndex(of: command.mutation)
+        let named = Self.keysToIndex(of: command.mutation)
         keys.reserveCapacity(named.count)
         for key in named.lazy.map(HashedKey.init) where unappliedLog.entryIndexesByKey[key]?.unstagedIndexes.last != index {
             unappliedLog.entryIndexesByKey[key, default: EntryIndexesOfKey()].unstagedIndexes.append(index)
@@ -221,7 +221,7 @@ final class LogTail {
     func stagePendingWrites(_ key: HashedKey) throws {
         guard unappliedLog.lastAllKeysWriteIndex < unappliedLog.firstEntryIndex else { throw NeedsOwnThreadError() }
         guard unappliedLog.entryIndexesByKey[key]?.unstagedIndexes.isEmpty == false else { return }
-        var machine: StateMachine = stateMachine
+        var machine = stateMachine
         var wanted: [(key: HashedKey, through: Int)] = [(key, .max)]
         var indexes: [Int] = []
         while let (key, through) = wanted.popLast(), let position = unappliedLog.entryIndexesByKey.index(forKey: key) {

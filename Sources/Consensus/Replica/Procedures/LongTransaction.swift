@@ -47,7 +47,7 @@ struct LongTransaction: Sendable {
         if case .transaction(let outcomes?) = outcome {
             writes = zip(transaction.commands, outcomes).filter { $0.write != nil && !$1.isRefusal }.map(\.0)
         }
-        let conditions: [WatchedKey] = outcome == .transaction(nil) ? [] : transaction.conditions
+        let conditions = outcome == .transaction(nil) ? [] : transaction.conditions
         return ProcedureResult(
             transaction: Transaction(conditions: conditions, commands: writes, reply: Procedure.reply(outcome: outcome)),
             readSet: (rows.named, source.featureLevel))

@@ -102,7 +102,7 @@ private struct JobExecution {
             reached = item.proposalNumber
             if let call = item.procedureCall {
                 guard !skipIfPredecessorSkipped(call.id, after: call.previousSequenceInSession) else { continue }
-                let verdict: ProcedureVerdict = try run(call, number: item.proposalNumber)
+                let verdict = try run(call, number: item.proposalNumber)
                 switch verdict {
                 case .needsOwnThread, .awaitsLockedKeys: skippedCommands.insert(call.id)
                 case .producedLogEntry: break
@@ -128,7 +128,7 @@ private struct JobExecution {
     }
 
     private mutating func run(_ call: ProcedureCall, number: UInt64) throws -> ProcedureVerdict {
-        let offset: ClockOffset = logTail.stateMachine.clockOffset
+        let offset = logTail.stateMachine.clockOffset
         let time = max(
             offset.shardTime(of: max(job.leaderState.groupClockMilliseconds, logTail.latestGroupClockMilliseconds)),
             logTail.stagedTable.appliedRows.time)
@@ -174,7 +174,7 @@ private struct JobExecution {
         {
             return verdictForLockedKeys(call, for: used, number: number)
         }
-        let verdict: ProcedureVerdict = appendToLogTail(entry, number: number)
+        let verdict = appendToLogTail(entry, number: number)
         // Apply the script's writes to the in-memory overlay now: its keys are contended, so the next script will probably read them too.
         if rows.hasUsedKeyWithPendingWrite, !result.writesAndReply.isReadOnly, let changes = result.stagedChanges {
             try logTail.stageLastEntry(changes)
@@ -192,7 +192,7 @@ private struct JobExecution {
     }
 
     private func appendToLogTail(_ entry: SessionCommand, number: UInt64, isCarriedOut: Bool = true) -> ProcedureVerdict {
-        let bytes: [UInt8] = entry.bytes
+        let bytes = entry.bytes
         logTail.append(entry, as: bytes, number: number, isCarriedOut: isCarriedOut)
         return .producedLogEntry(bytes)
     }

@@ -84,7 +84,7 @@ final class ProcedureScheduler {
 
     /// Queues a transaction that this leader has to run. It first gets the corrections and limits that any other entry gets.
     func enqueueLongTransaction(from origin: NodeID, previous: UInt64, _ bytes: [UInt8]) {
-        var limited: [UInt8] = bytes
+        var limited = bytes
         Corrections.apply(to: &limited, atLevel: replica.status.level.rawValue)
         replica.limits.addAnswerAndWorkLimits(to: &limited, of: origin, in: replica.group.configuration, at: replica.status.level)
         guard let command = try? SessionCommand(bytes: limited), case .transaction(let transaction) = command.mutation else { return }
@@ -171,9 +171,9 @@ final class ProcedureScheduler {
     func handleFinishedJob() {
         syncBallotAndCheckIsLeader()
         guard let (job, isVoid) = jobInFlight.take(), !isVoid else { return }
-        let result: ProcedureJob.Result = job.takeResult()
+        let result = job.takeResult()
         if !logTail.isDiscarded { logTail = .heldByScheduler(result.logTailState) }
-        var isForecastWrong: Bool = false
+        var isForecastWrong = false
         replica.proposals.applyProcedureResults(processedUpTo: result.lastProcessedProposalNumber) { proposal, call in
             switch isForecastWrong ? nil : result.verdictsByProposalNumber[proposal.sequenceInLogTail] {
             case nil: return .notRunYet

@@ -68,9 +68,9 @@ package final class ScriptTableView: Sendable {
     package func row(of key: Key) throws -> FoundRow? {
         let row: FoundRow? = try read { rows, usage in
             try use(key, &usage)
-            let unapplied: FoundRow?? = unappliedRows.isEmpty ? nil : unappliedRows[key]
+            let unapplied = unappliedRows.isEmpty ? nil : unappliedRows[key]
             if unapplied != nil { usage.includesUnappliedWrites = true }
-            let row: FoundRow? = try unapplied ?? rows.row(of: key)
+            let row = try unapplied ?? rows.row(of: key)
             if row?.hasExpiredKeyOrField(at: time) == true { usage.includesUnloggedExpiry = true }
             return isDue(row?.expiresAt, at: time) ? nil : row
         }
@@ -84,7 +84,7 @@ package final class ScriptTableView: Sendable {
     }
 
     package func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        let elements: [Element] = try read { rows, _ in try rows.elements(in: range, of: collection, limit: limit) }
+        let elements = try read { rows, _ in try rows.elements(in: range, of: collection, limit: limit) }
         timeLimit.recordElementReads(count: elements.count)
         return elements
     }
@@ -94,7 +94,7 @@ package final class ScriptTableView: Sendable {
         try read { rows, usage in
             for key in query.keys.all { try use(key, &usage) }
             if Command.query(query).concernsAllKeys, usage.preconditions.keySet == nil { try useAllKeys(of: rows, &usage) }
-            let outcome: Outcome = try rows.answer(query, stateMachine)
+            let outcome = try rows.answer(query, stateMachine)
             if case .libraries = query { usage.preconditions.libraries = Preconditions.digest(of: outcome) }
             guard case .scan(_, _, _, _, let database?) = query, case .page(let next, let names) = outcome else { return outcome }
             let unexpired = try rows.withRows { try unexpiredKeys(among: names, in: database, of: $0) }

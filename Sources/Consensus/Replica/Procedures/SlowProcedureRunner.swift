@@ -97,7 +97,7 @@ final class SlowProcedureRunner {
     // MARK: Time limits
 
     func endOverdueWaits() {
-        let now: Instant = replica.timing.now
+        let now = replica.timing.now
         if let currentRun, isWanted(currentRun) { enforceTimeLimit(of: currentRun, at: now) }
         for waiter in waitQueue.waiters where waiter.proposal.procedureToRun != nil {
             switch waiter.state {
@@ -111,8 +111,8 @@ final class SlowProcedureRunner {
     }
 
     private func enforceTimeLimit(of run: Run, at now: Instant) {
-        let elapsed: TimeSpan = now - run.startedAt
-        let limit: TimeSpan = run.timeLimit.current
+        let elapsed = now - run.startedAt
+        let limit = run.timeLimit.current
         if elapsed >= procedureTimeout / 2, elapsed < limit { lastProgressAt = now }
         // The engine stops a script at its limit by itself. Answer here only some time later, in case its thread hangs.
         guard elapsed >= limit + procedureTimeout / 10 else { return }
@@ -138,7 +138,7 @@ final class SlowProcedureRunner {
         }
         // The limit stays low for a run that holds up all writes of the shard. It also does below feature level 6: the client's node
         // may be of an older release, which gives up at its timeout.
-        let grows: Bool = replica.status.level >= .v6 && !keys.usesWholeDatabase
+        let grows = replica.status.level >= .v6 && !keys.usesWholeDatabase
         return ScriptTimeLimit(initial: procedureTimeout / 2, growthMax: grows ? procedureTimeout / 2 * 7 : .zero)
     }
 
@@ -149,14 +149,14 @@ final class SlowProcedureRunner {
         guard waitQueue.procedureCount > 0, replica.status.isReadable, let waiter = waitQueue.nextSlowScript,
             let call = waiter.proposal.procedureToRun, !replica.proposals.hasQueuedScript(dueBefore: waiter)
         else { return }
-        let claim: ScriptClaim = failedAttempts.claim(of: call.id)
+        let claim = failedAttempts.claim(of: call.id)
         // Below feature level 3 a retry is a new command, whose failed runs the leader can't know. So the first run claims all keys.
-        var keys: ReadWriteSet = replica.status.level >= .v3 ? claim.keys : .allKeys(isExclusive: true)
+        var keys = replica.status.level >= .v3 ? claim.keys : .allKeys(isExclusive: true)
         keys.formUnion(waiter.summary.readWriteSet)
         keys.formUnion(call.initialClaim)
-        let limit: ScriptTimeLimit = makeTimeLimit(for: call, claiming: keys)
+        let limit = makeTimeLimit(for: call, claiming: keys)
         waitQueue.startScript(waiter, claiming: keys, isExclusive: claim.isExclusive, timeLimit: limit)
-        let writer: ProposalSummary? = replica.proposals.newestProposal(toAwaitBy: call, claiming: keys)
+        let writer = replica.proposals.newestProposal(toAwaitBy: call, claiming: keys)
         currentRun = Run(waiter, call, limit, after: writer, at: replica.timing.now)
         currentRun?.scriptKillCallsAtStart = scriptEngine.scriptKillCallCount
     }
@@ -166,7 +166,7 @@ final class SlowProcedureRunner {
             writer.map(replica.proposals.containsProposal) != true
         else { return }
         run.phase = .opensView
-        let unapplied: [Key: FoundRow?] = replica.proposals.rowsWrittenBySlowScripts
+        let unapplied = replica.proposals.rowsWrittenBySlowScripts
         replica.openRowsView { [weak self] rows, machine in self?.begin(run, on: rows, machine, unapplied: unapplied) }
     }
 
@@ -178,7 +178,7 @@ final class SlowProcedureRunner {
             return releaseScriptThread()
         }
         // The script would only run up to the locked key. A lock that is overdue is left for the script to meet, which then fails.
-        let keys: ReadWriteSet = run.waiter.summary.readWriteSet
+        let keys = run.waiter.summary.readWriteSet
         if !machine.deferred.isIdle, !keys.usesWholeDatabase, machine.deferred.overlap(keys), !machine.deferred.parts.stall(keys) {
             waitQueue.setState(.awaitsKeyUnlock, of: run.waiter)
             return releaseScriptThread()
@@ -204,7 +204,7 @@ final class SlowProcedureRunner {
     private func finish(_ run: Run, on view: ScriptTableView, with result: ProcedureResult?) {
         view.close()
         guard isWanted(run) else { return releaseScriptThread() }
-        let usage: ScriptTableView.Usage = view.usage
+        let usage = view.usage
         if let result, usage.failure == nil, !result.wasInterrupted { return proposeEffects(of: result, run, usage) }
         let onlyTime = Preconditions(time: view.time)
         if case .procedure = run.call.body, run.scriptKillCallsAtStart != scriptEngine.scriptKillCallCount {
@@ -212,7 +212,7 @@ final class SlowProcedureRunner {
         } else if let result, usage.failure == nil {
             // If the interrupted script has read an earlier script's unapplied writes, make its error reply conditional on the rows that it
             // has read. Those writes may yet fail, and the error would then come from a state that never existed.
-            let expected: [ExpectedRow] = usage.includesUnappliedWrites ? view.unappliedRowsAsExpected : []
+            let expected = usage.includesUnappliedWrites ? view.unappliedRowsAsExpected : []
             propose(Transaction(conditions: [], expected: expected, commands: [], reply: result.writesAndReply.reply), of: run, onlyTime)
         } else {
             retryOrFail(run, usage)
@@ -223,7 +223,7 @@ final class SlowProcedureRunner {
     private func retryOrFail(_ run: Run, _ usage: ScriptTableView.Usage) {
         switch usage.failure {
         case .keyLocked?:
-            let claim: ScriptClaim = failedAttempts.claim(of: run.call.id).widened(by: usage)
+            let claim = failedAttempts.claim(of: run.call.id).widened(by: usage)
             failedAttempts.setClaim(claim, of: run.call.id, at: replica.timing.now)
             if usage.includesUnclaimedKeys { run.waiter.summary.readWriteSet = claim.keys }
             waitQueue.setState(.awaitsKeyUnlock, of: run.waiter)
@@ -239,7 +239,7 @@ final class SlowProcedureRunner {
 
     private func proposeEffects(of result: ProcedureResult, _ run: Run, _ usage: ScriptTableView.Usage) {
         lastProgressAt = replica.timing.now
-        let effects: Transaction = result.writesAndReply
+        let effects = result.writesAndReply
         if case .longTransaction(let long) = run.call.body,
             long.usesWholeDatabase
                 || !replica.limits.allowsLoggedOutcome(
@@ -265,7 +265,7 @@ final class SlowProcedureRunner {
     /// Lets each replica apply the transaction. The next run's view opens only after that, so others are served in between.
     private func proposeWhole(_ long: LongTransaction, of run: Run) {
         lastProgressAt = replica.timing.now
-        var entry: [UInt8] = long.unrefusableEntry
+        var entry = long.unrefusableEntry
         replica.expiry.refreshGroupClockTime(of: &entry)
         propose(entry, of: run.waiter, nil)
         releaseScriptThread()
@@ -295,7 +295,7 @@ final class SlowProcedureRunner {
     }
 
     private func propose(_ effects: Transaction, of run: Run, _ preconditions: Preconditions, written: [Key: FoundRow?]? = nil) {
-        let entry: [UInt8] = run.call.makeLogCommand(effects, preconditions, run.clockResetOffset, at: run.level).bytes
+        let entry = run.call.makeLogCommand(effects, preconditions, run.clockResetOffset, at: run.level).bytes
         replica.extendLeaseForLargeCommand(byteCount: entry.count)
         guard isWanted(run) else { return }
         let summary = written == nil ? nil : ProposalSummary(entry)

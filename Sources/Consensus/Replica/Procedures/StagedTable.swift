@@ -127,7 +127,7 @@ final class StagedTable: Rows {
     }
 
     func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws {
-        let keptBytes: Int = try value.isPaged && state(of: key)?.kind == nil ? length(of: key) ?? 0 : 0
+        let keptBytes = try value.isPaged && state(of: key)?.kind == nil ? length(of: key) ?? 0 : 0
         try chargeLuaSteps(max(value.count - keptBytes, 0) / Self.bytesPerLuaStep)
         let expiresAt = try expiryTime(expiry, of: key)
         discardStagedRow(HashedKey(key))

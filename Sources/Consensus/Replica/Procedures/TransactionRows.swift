@@ -38,7 +38,7 @@ struct TransactionRows: ReadableRows {
         (count, others, largestID) = try keyspace?.readKeyspace { ($0.count, $0.others, $0.largestID) } ?? (0, OtherDatabases(), 0)
         ttlCounts = try keyspace?.readKeyspace { $0.ttlCounts } ?? TTLCounts()
         for key in keys where rowsByKey[key] == nil {
-            let row: FoundRow? = try source.row(of: key).flatMap { isDue($0.expiresAt, at: source.time) ? nil : $0 }
+            let row = try source.row(of: key).flatMap { isDue($0.expiresAt, at: source.time) ? nil : $0 }
             rowsByKey[key] = .some(row)
             named.append((key, row))
         }

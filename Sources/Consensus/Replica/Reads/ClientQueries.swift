@@ -80,7 +80,7 @@ final class ClientQueries {
     /// Sends the shard's feature level to the node `origin`, at most once a second. The level tells a node in which order its reads are
     /// answered. A node that has no replica of the shard, and sends only reads, has no other way to learn it.
     func sendFeatureLevel(to origin: NodeID) {
-        let now: Instant = replica.timing.now
+        let now = replica.timing.now
         guard replica.status.level >= .v4, featureLevelSentAt[origin].map({ now - $0 >= .milliseconds(1000) }) ?? true else { return }
         featureLevelSentAt[origin] = now
         messageTransport.send(.level(replica.status.level.rawValue), to: origin)
@@ -116,7 +116,7 @@ final class ClientQueries {
 
     func answer(_ id: QueryID, with outcome: Outcome) {
         guard id.node != ownNodeID else { return localClientPort.received(.answer(token: id.requestToken, outcome), from: id.node) }
-        let byteCount: Int = outcome.byteCount
+        let byteCount = outcome.byteCount
         let message: ServiceMessage =
             byteCount <= remoteAnswerBytesMax
             ? .answer(token: id.requestToken, outcome) : .answerTooLarge(token: id.requestToken, byteCount: UInt64(byteCount))

@@ -30,7 +30,7 @@ struct ReadHorizon: Sendable {
             possiblyChosenWrites = PossiblyChosenWrites()
         }
         guard status.horizon > lastPossiblyChosenSlot || status.chosenUpTo > chosenUpTo else { return }
-        let entries: [SlottedEntry] = entriesAfter(lastPossiblyChosenSlot)
+        let entries = entriesAfter(lastPossiblyChosenSlot)
         for case .command(let bytes) in entries.lazy.map(\.entry.content) {
             latestEntryTimeMilliseconds = max(latestEntryTimeMilliseconds, SessionCommand.time(in: bytes))
         }

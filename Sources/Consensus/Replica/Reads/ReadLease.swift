@@ -48,7 +48,7 @@ package final class ReadLease: Sendable {
     /// Returns a table for linearizable reads, or nil if the lease does not hold. Use it only for requests that arrived before this call:
     /// the lease may have ended by the time that a later one arrives.
     package func leasedTableIfValid(wrapping table: any InlineTable, _ clocks: any Clocks) -> LeasedTable? {
-        let pauseCount: Int = sharedLeases.pollMachinePauseCount(clocks)
+        let pauseCount = sharedLeases.pollMachinePauseCount(clocks)
         var guarded: HorizonGuardedTable?
         // Read the clock while holding the lock, so that the lease can't be replaced or ended between reading its terms and reading the
         // time.

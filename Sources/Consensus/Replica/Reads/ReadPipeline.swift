@@ -49,7 +49,7 @@ final class ReadPipeline {
     /// The next read that may go to the table. The table serves all connections' reads in one queue, so each gets only a few places there.
     var nextToStart: Read? {
         guard !isPaused, startedReadCount < reads.count, startedReadCount < windowSize else { return nil }
-        let next: Read = reads[startedReadCount]
+        let next = reads[startedReadCount]
         guard startedReadCount >= Self.costlyReadsWindowSize else { return next }
         if case .get = next.query { return next } else { return nil }
     }

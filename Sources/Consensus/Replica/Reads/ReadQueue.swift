@@ -47,7 +47,7 @@ struct ReadQueue {
     var tableBusySince: Instant? { startedReads.count > queriesForNextBatch.count ? lastTableProgressAt : nil }
 
     var localCallerCompletions: [(ServiceReply) -> Void] {
-        let started: [Read] = startedReads.compactMap(\.read) + (runningLongRead?.read.map { [$0] } ?? [])
+        let started = startedReads.compactMap(\.read) + (runningLongRead?.read.map { [$0] } ?? [])
         return (started + (pipelinesAwaitingLocks + pipelinesAwaitingLongRead).flatMap(\.reads)).compactMap {
             if case .localCaller(let completion) = $0.requester { completion } else { nil }
         }

@@ -145,7 +145,7 @@ final class ReplicaReads {
 
     /// Starts the reads whose required slot the table has been given. Returns whether it has refused one instead.
     private func startReads(of pipeline: ReadPipeline) -> Bool {
-        var hasRefused: Bool = false
+        var hasRefused = false
         while let read = pipeline.nextToStart {
             if let ballot = read.ballotAtArrival, ballot != replica.status.readsUnder {
                 pipeline.startNext().record(.refusal(replica.notLeaderRefusal))
@@ -215,13 +215,13 @@ final class ReplicaReads {
     func sendReadsToTable() {
         guard !queue.queriesForNextBatch.isEmpty else { return }
         replica.giveChosenEntriesToTable()
-        let now: Instant = timing.now
+        let now = timing.now
         queue.sendBatch(to: table, at: expiryClock(at: now, atLeast: queue.earliestReadTimeOfBatch), now: now)
     }
 
     /// The time as of which keys expire for reads that go to the table now. `earliest` is nil if none of them is linearizable.
     private func expiryClock(at now: Instant, atLeast earliest: UInt64?) -> ReadTime {
-        let time: UInt64 = max(expiry.groupClockTime(at: now) ?? 0, earliest ?? 0)
+        let time = max(expiry.groupClockTime(at: now) ?? 0, earliest ?? 0)
         guard replica.status.level >= .v2, time > 0 else { return ReadTime() }
         return ReadTime(groupClockMilliseconds: time, failsOnUnloggedExpiry: replica.status.leads != nil || earliest != nil)
     }
@@ -312,13 +312,13 @@ final class ReplicaReads {
     /// Gives the thread for long reads to the next pipeline, unless it is in use. Reads that are about to time out are refused instead.
     private func startNextLongRead() {
         while queue.runningLongRead == nil, let pipeline = queue.pipelinesAwaitingLongRead.popFirst() {
-            let read: Read = pipeline.reads[0]
+            let read = pipeline.reads[0]
             queue.runningLongRead = pipeline.startNext()
             guard read.arrivedAt >= timing.now - readWaitMax else {
                 recordLongReadResult(.refusal(.busy))
                 continue
             }
-            let earliest: UInt64? = read.ballotAtArrival == nil ? nil : read.earliestReadTimeMilliseconds
+            let earliest = read.ballotAtArrival == nil ? nil : read.earliestReadTimeMilliseconds
             replica.giveChosenEntriesToTable()
             table.readOnView(read.query, at: read.pinnedReadTime ?? expiryClock(at: read.arrivedAt, atLeast: earliest))
         }

@@ -10,7 +10,7 @@ package struct DiskShortage: Hashable, Sendable, CustomStringConvertible {
 
     /// Says how much more free space is needed. Bytes are rounded up to whole MiB, so that freeing that amount is enough.
     package var description: String {
-        let space: [String] = missingBytes > 0 ? ["\((missingBytes - 1) >> 20 + 1) MiB more room"] : []
+        let space = missingBytes > 0 ? ["\((missingBytes - 1) >> 20 + 1) MiB more room"] : []
         return (space + (missingInodes > 0 ? ["room for \(missingInodes) more \(missingInodes == 1 ? "file" : "files") (inodes)"] : []))
             .joined(
                 separator: " and ")

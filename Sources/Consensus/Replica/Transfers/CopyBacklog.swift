@@ -65,12 +65,12 @@ struct CopyBacklog {
     mutating func add(_ changes: KeyChanges, in keys: KeyBounds, _ sizes: TransferBatchSizes, charging throttle: inout WriteThrottle) {
         // During the first pass over the rows, a change does not count against the writers, unless too many changed keys pile up. Such
         // changes can't keep that pass from ending. Only writes to the uncopied part of a large collection can, and those always count.
-        let isThrottled: Bool = !isInFirstPass || changedKeys.count > Self.changedKeysHighWaterMark
+        let isThrottled = !isInFirstPass || changedKeys.count > Self.changedKeysHighWaterMark
         for change in changes.changes where keys.contains(change.key) {
             if changedKeys.append(change.key), isThrottled { throttle.recordRowsToCopy(1, perStep: sizes.keysPerStep.itemsPerBatch) }
         }
         for change in changes.elements {
-            let effect: LargeCollectionCopies.ElementChangeEffect = largeCollections.recordChange(change)
+            let effect = largeCollections.recordChange(change)
             if effect == .notCopiedYet || effect == .needsRecopy && isThrottled {
                 throttle.recordRowsToCopy(1, perStep: sizes.elementsPerStep.itemsPerBatch)
             }
@@ -110,13 +110,13 @@ struct CopyBacklog {
     }
 
     private mutating func takeScannedKeys(_ sizes: TransferBatchSizes) -> Step {
-        let keys: [[UInt8]] = Array(scannedKeysToCopy.prefix(sizes.keysPerStep.itemsPerBatch))
+        let keys = Array(scannedKeysToCopy.prefix(sizes.keysPerStep.itemsPerBatch))
         scannedKeysToCopy.removeFirst(keys.count)
         return .read(.rowsOfKeys(keys))
     }
 
     private mutating func takeChangedKeys(_ sizes: TransferBatchSizes) -> Step {
-        let keys: [[UInt8]] = changedKeys.removeFirst(atMost: sizes.keysPerStep.itemsPerBatch)
+        let keys = changedKeys.removeFirst(atMost: sizes.keysPerStep.itemsPerBatch)
         didLastStepDrainChangedKeys = changedKeys.isEmpty
         if case .scanEnded(let count) = firstPassState { firstPassState = .scanEnded(changedKeyCount: max(count - keys.count, 0)) }
         return .read(.rowsOfKeys(keys))

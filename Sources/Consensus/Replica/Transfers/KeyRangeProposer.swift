@@ -72,8 +72,8 @@ final class KeyRangeProposer {
     func tick() {
         guard !isCurrentRangeInLog else { return }
         // A follower with a read lease runs read-only scripts, so it too has to find out whether the log has a key range.
-        let readLeaseBallot: Ballot? = limitsScriptsToPreMergeRange ? replica.status.readsUnder : nil
-        let current: Ballot? = replica.status.level >= .v3 ? replica.status.leads ?? readLeaseBallot : nil
+        let readLeaseBallot = limitsScriptsToPreMergeRange ? replica.status.readsUnder : nil
+        let current = replica.status.level >= .v3 ? replica.status.leads ?? readLeaseBallot : nil
         if current != leaderBallot {
             leaderBallot = current
             ballotChangedAt = replica.timing.now

@@ -226,7 +226,7 @@ package final class KeySender {
     }
 
     private func updateThrottle() {
-        let heldWrites: Bool = delaysClientWrites
+        let heldWrites = delaysClientWrites
         reader.updateThrottle(at: timing.now)
         if heldWrites != delaysClientWrites { timing.scheduleEndOfIteration() }
     }
@@ -234,7 +234,7 @@ package final class KeySender {
     /// Writes rows to the receiver. Later rows wait until it has acknowledged these, since a retry of this write could otherwise overwrite
     /// them.
     private func send(_ rows: [TransferredRow], withOrders: Bool = true) {
-        let sentAt: Instant = timing.now
+        let sentAt = timing.now
         let onReply: TransferEndpoints.Completion = { [weak self] reply in
             guard let self else { return }
             if withOrders, reply == .failed(.featureLevelNotReached(.v4)) { return send(rows, withOrders: false) }
@@ -255,7 +255,7 @@ package final class KeySender {
         switch reply {
         case .outcome(.done):
             sendRetryCount = 0
-            let clientsWait: Bool = delaysClientWrites || hasHandedOverKeys
+            let clientsWait = delaysClientWrites || hasHandedOverKeys
             reader.batchSizes.stepSize.adaptToWrite(rows, roundTrip: timing.now - sentAt, clientsWait: clientsWait)
             if reader.batchSizes.stepSize.needsLatencyProbe, !hasHandedOverKeys { send([]) } else { runNextCopyStep() }
         case .outcome(.failed(.locked)): wait(Self.retryDelayIfLocked) { $0.send(rows) }
@@ -273,7 +273,7 @@ package final class KeySender {
 
     /// Sends a control command, which carries no rows, to the receiver. Its round trip also serves as a measurement of the network latency.
     private func writeToReceiver(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
-        let sentAt: Instant = timing.now
+        let sentAt = timing.now
         let measured: (Outcome) -> Void = { [self] outcome in
             reader.batchSizes.stepSize.adaptToWrite([], roundTrip: timing.now - sentAt, clientsWait: false)
             then(outcome)
@@ -286,7 +286,7 @@ package final class KeySender {
     private func copyLibraries(then: @escaping () -> Void) {
         requests.readOwnTable(.libraries) { [self] outcome in
             guard case .values(let all) = outcome else { return scheduleNewAttempt() }
-            let found: [FunctionLibrary] = all.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
+            let found = all.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
             guard found != sentLibraries else { return then() }
             sentLibraries = found
             // Send each library by itself, since one log entry might not hold them all.
@@ -334,7 +334,7 @@ package final class KeySender {
     /// Tries again later to hand the locked keys over, and meanwhile keeps copying their changes. If the wait lasts too long, it delays new
     /// writes, since one long command after another could keep the keys locked forever.
     private func awaitLockRelease() {
-        let current: HandOverLockWait = lockWait ?? HandOverLockWait(since: timing.now)
+        let current = lockWait ?? HandOverLockWait(since: timing.now)
         attemptPhase = .awaitingLockRelease(current)
         reader.throttle.delaysWritesUntilLocksEnd = current.shouldDelayClientWrites(at: timing.now, holdMax: clientWriteDelayMax)
         wait { $0.runNextCopyStep() }

@@ -86,7 +86,7 @@ final class TransferRequests {
     }
 
     private func unlessCancelled(_ body: @escaping TransferEndpoints.Completion) -> TransferEndpoints.Completion {
-        let sentIn: Int = cancellationCount
+        let sentIn = cancellationCount
         return { [weak self] reply in
             if self?.cancellationCount == sentIn { body(reply) }
         }

@@ -52,7 +52,7 @@ final class TransferRowReader {
 
     /// Decides whether the leader delays the clients' writes while the next batch is copied.
     func updateThrottle(at now: Instant) {
-        let changedRowCount: Int? = backlog.countRowsToRecopy()
+        let changedRowCount = backlog.countRowsToRecopy()
         throttle.beginCopyStep(backlog: changedRowCount, at: now)
     }
 
@@ -80,7 +80,7 @@ final class TransferRowReader {
     }
 
     private func scan(after id: UInt64, then: @escaping () -> Void) {
-        let cursor: UInt64 = rowScanLimit.nextScanCursor(after: id, requests.endpoints.readOwnTable)
+        let cursor = rowScanLimit.nextScanCursor(after: id, requests.endpoints.readOwnTable)
         requests.readOwnTable(.scan(after: cursor, count: Self.rowsPerScan, pattern: nil, in: nil)) { [self] outcome in
             guard case .page(let next, let found) = outcome else { return requests.onFailure(.transient) }
             let moving = found.filter { movingKeys.contains($0) }
@@ -98,9 +98,9 @@ final class TransferRowReader {
             var new: [CollectionNewToReceiver] = []
             var absent: Set<Key> = []
             for (key, (row, number)) in zip(names, zip(items.map(FoundRow.init), slots)) {
-                let slot: UInt64? = number.map { UInt64(clamping: $0) }
+                let slot = number.map { UInt64(clamping: $0) }
                 let id: UInt64? = if case .collection(let collection)? = row?.content { collection.id } else { nil }
-                let isNew: Bool = !backlog.largeCollections.confirmCollectionOrStopTracking(key, collectionID: id)
+                let isNew = !backlog.largeCollections.confirmCollectionOrStopTracking(key, collectionID: id)
                 if latestScanPage.keys.remove(key) != nil, row == nil { absent.insert(key) }
                 switch row?.content {
                 case nil: outbox.append(.removed(key: key))
@@ -125,11 +125,11 @@ final class TransferRowReader {
     private func readFirstElements(of new: [CollectionNewToReceiver], then: @escaping () -> Void) {
         guard !new.isEmpty else { return then() }
         readElements(new.map { ($0.collection.id, .all, batchSizes.elementsInFirstRead) }) { [self] found in
-            var unreadCount: Int = 0
+            var unreadCount = 0
             for ((key, row, collection), elements) in zip(new, found) {
                 outbox.append(row)
                 appendToOutbox(elements, of: key)
-                let unreadHash: UInt64? = backlog.hasChangedSinceRead(key) ? nil : collection.hash &- elements.sumOfChecksums
+                let unreadHash = backlog.hasChangedSinceRead(key) ? nil : collection.hash &- elements.sumOfChecksums
                 guard elements.count == batchSizes.elementsInFirstRead, let last = elements.last else {
                     if let unreadHash, unreadHash != 0 { missingRows.append(.collectionElements(of: key)) }
                     continue
@@ -152,7 +152,7 @@ final class TransferRowReader {
         readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: ElementRange.all.upper), $0.limit) }) { [self] found in
             for (part, elements) in zip(parts, found) {
                 elementsReadCount += elements.count
-                let next: [UInt8]? = elements.count == part.limit ? elements.last.map { $0.subkey + [0] } : nil
+                let next = elements.count == part.limit ? elements.last.map { $0.subkey + [0] } : nil
                 backlog.largeCollections.recordCopied(part.id, elements: elements, nextSubkey: next)
                 if backlog.largeCollections.hasChecksumMismatch(part.id) { missingRows.append(.collectionElements(of: part.key)) }
                 appendToOutbox(elements, of: part.key)
@@ -164,7 +164,7 @@ final class TransferRowReader {
 
     private func readChangedElements(_ changes: [(key: [UInt8], change: ElementChange)], then: @escaping () -> Void) {
         readElements(changes.map { ($1.collection, ElementRange(from: $1.subkey, to: $1.subkey + [0]), 1) }) { [self] found in
-            var start: Int = 0
+            var start = 0
             for end in changes.indices where end + 1 == changes.count || changes[end + 1].key != changes[end].key {
                 let elements: [TransferredRow.ChangedElement] = (start...end).map {
                     TransferredRow.ChangedElement(subkey: changes[$0].change.subkey, value: found[$0].first?.value)
@@ -183,7 +183,7 @@ final class TransferRowReader {
         requests.readOwnTable(.transaction(Transaction(conditions: [], commands: queries))) { [self] outcome in
             guard case .transaction(let outcomes?) = outcome else { return requests.onFailure(.transient) }
             // Retry if any of the reads has failed. It must not be taken for an empty range.
-            let found: [[Element]] = outcomes.compactMap { [Element]($0) }
+            let found = outcomes.compactMap { [Element]($0) }
             guard found.count == parts.count else { return requests.onFailure(.transient) }
             then(found)
         }

@@ -54,14 +54,14 @@ struct TransferStepSize {
             (consecutiveSlowSteps, lastLatencyProbeRoundTrip) =
                 time < base + Self.latencyPerScaleIncrement ? (0, nil) : (consecutiveSlowSteps + 1, lastLatencyProbeRoundTrip)
         }
-        let isSmallForDistance: Bool = Int64(2 * scaleFactor) <= base.nanoseconds / Self.latencyPerScaleIncrement.nanoseconds
+        let isSmallForDistance = Int64(2 * scaleFactor) <= base.nanoseconds / Self.latencyPerScaleIncrement.nanoseconds
         // Grow only after a write that reached the present size limit, since a smaller one says nothing about whether a larger limit would
         // delay heartbeats. A write can end at a quarter of the element limit, since its elements are estimated in advance, up to four
         // times too high.
-        var count: Int = 0
+        var count = 0
         for case .elements(_, let elements) in rows { count += elements.count }
-        let isFullOfElements: Bool = 4 * count >= elementCount
-        let isFull: Bool = isFullOfElements || 2 * rows.reduce(0) { $0 + $1.byteCount } >= byteCount
+        let isFullOfElements = 4 * count >= elementCount
+        let isFull = isFullOfElements || 2 * rows.reduce(0) { $0 + $1.byteCount } >= byteCount
         if isFullOfElements { recentRoundTrips = recentRoundTrips.suffix(Self.roundTripSampleCount - 1) + [time] }
         let isCheap: Bool =
             recentRoundTrips.count == Self.roundTripSampleCount

@@ -36,7 +36,7 @@ final class AllKeysReads {
         guard !readsInFlight.isEmpty else { return false }
         if case .readRefused(let id, _) = answer { readsInFlight[id] = nil }
         guard case .readAnswered(let id, _) = answer, let first = readsInFlight.removeValue(forKey: id) else { return false }
-        let awaited: [TransactionID] = transactionRecovery.undecidedTransactionIDs
+        let awaited = transactionRecovery.undecidedTransactionIDs
         guard first.changeCount != transactionChangeCount || !awaited.isEmpty else { return false }
         readsAwaitingCommitOrAbort.append((id, first.query, awaited))
         resumeReadsNoLongerBlocked()
@@ -50,7 +50,7 @@ final class AllKeysReads {
 
     private func resumeReadsNoLongerBlocked() {
         for next in exchange(&readsAwaitingCommitOrAbort, with: []) {
-            let states: [OpenTransaction.State] = next.awaited.compactMap(transactionRecovery.state)
+            let states = next.awaited.compactMap(transactionRecovery.state)
             if states.contains(.stalled) {
                 deliverAnswer(.readAnswered(next.id, .failed(.undecided)))
             } else if states.contains(.prepared) {

@@ -66,7 +66,7 @@ final class TransactionRecovery {
 
     /// The transactions that have awaited their commit or abort for at least `coordinatorSilenceTimeout`, oldest first.
     var overdueTransactions: [OverdueTransaction] {
-        let now: Instant = timing.now
+        let now = timing.now
         return participantRecords.values.filter { $0.transaction.isUndecided && now - $0.enteredStateAt >= Self.coordinatorSilenceTimeout }
             .sorted { ($0.enteredStateAt, $0.transaction.id) < ($1.enteredStateAt, $1.transaction.id) }
             .map {
@@ -87,7 +87,7 @@ final class TransactionRecovery {
 
     func applyChanges(_ changes: TransactionRecordChanges) {
         if changes.listsAllOpenTransactions { participantRecords = participantRecords.filter { changes.records[$0.key] != nil } }
-        let now: Instant = timing.now
+        let now = timing.now
         for (id, open) in changes.records {
             guard let open else {
                 participantRecords[id] = nil
@@ -96,7 +96,7 @@ final class TransactionRecovery {
             if participantRecords[id]?.transaction.isUndecided == true, open.isUndecided {
                 participantRecords[id]?.transaction = open
             } else {
-                let wait: TimeSpan = open.state == .locked ? .milliseconds(Int64(open.milliseconds)) : Self.coordinatorSilenceTimeout
+                let wait = open.state == .locked ? .milliseconds(Int64(open.milliseconds)) : Self.coordinatorSilenceTimeout
                 participantRecords[id] = ParticipantRecord(transaction: open, enteredStateAt: now, recoveryDueAt: now + wait)
             }
         }
@@ -104,7 +104,7 @@ final class TransactionRecovery {
 
     func tick(isLeader: Bool) {
         guard isLeader, !participantRecords.isEmpty else { return deadline = .distantFuture }
-        let now: Instant = timing.now
+        let now = timing.now
         guard deadline == .distantFuture || now >= deadline else { return }
         deadline = now + Self.overdueCheckInterval
         let due: [ParticipantRecord] = participantRecords.values.filter {
@@ -125,7 +125,7 @@ final class TransactionRecovery {
 
     private func recover(_ open: OpenTransaction) {
         participantRecords[open.id]?.recoveryDueAt = .distantFuture
-        let others: [String] = open.participants.map(\.shard).filter { $0 != ownShardName }
+        let others = open.participants.map(\.shard).filter { $0 != ownShardName }
         switch open.state {
         // Release the locks by asking this shard for its own vote, which makes it give up a transaction that it has not prepared. An abort
         // instead might undo a prepare that has come meanwhile.
@@ -155,7 +155,7 @@ final class TransactionRecovery {
         _ command: TwoPhaseCommand, for open: OpenTransaction, at shards: [String], then: @escaping ([String: Outcome]) -> Void
     ) {
         var outcomes: [String: Outcome] = [:]
-        var missingCount: Int = shards.count
+        var missingCount = shards.count
         let finish: () -> Void = { [weak self] in
             guard let self else { return }
             if participantRecords[open.id]?.recoveryDueAt == .distantFuture {

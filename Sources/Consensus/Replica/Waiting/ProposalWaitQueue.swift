@@ -134,7 +134,7 @@ final class ProposalWaitQueue {
     /// Adds the proposal to this queue if it has to wait. Returns whether it does.
     func addIfMustWait(_ proposal: inout Proposal) -> Bool {
         guard !waiters.isEmpty || !scriptsDelayedByLocks.isEmpty || !rangesWithPausedWrites.isEmpty else { return false }
-        let summary: ProposalSummary = proposal.summarize()
+        let summary = proposal.summarize()
         guard let reason = waitReason(of: proposal, summary) else { return false }
         insert(&proposal, .blocked(reason))
         return true
@@ -157,10 +157,10 @@ final class ProposalWaitQueue {
     /// Makes a script wait in `state`, after an attempt to run it could not finish. The keys that the attempt has used, `usedKeys`, are
     /// added to the script's read and write set.
     func addOrUpdate(script proposal: inout Proposal, _ state: State, usedKeys met: ReadWriteSet) {
-        let known: Waiter? = waitersByID[proposal.id]
+        let known = waitersByID[proposal.id]
         // Ignore a duplicate of the script that is running.
         guard known?.state != .scriptIsRunning else { return }
-        let waiter: Waiter = known ?? insert(&proposal, state)
+        let waiter = known ?? insert(&proposal, state)
         waiter.summary.readWriteSet.formUnion(met)
         if state == .awaitsSlowScriptThread, !waiter.needsSlowScriptThread {
             lastSlowScriptTurn += 1
@@ -172,7 +172,7 @@ final class ProposalWaitQueue {
 
     @discardableResult private func insert(_ proposal: inout Proposal, _ state: State) -> Waiter {
         proposal.sequenceInLogTail = 0
-        let summary: ProposalSummary = proposal.summarize()
+        let summary = proposal.summarize()
         let waiter = Waiter(proposal, summary, state, at: timing.now)
         waiters.insert(waiter, at: waiters.lastIndex { $0.waitingSince <= waiter.waitingSince }.map { $0 + 1 } ?? 0)
         adjustByteAndProcedureCounts(for: waiter, by: 1)
@@ -229,7 +229,7 @@ final class ProposalWaitQueue {
     /// the entry's keys if the two conflict, and nil otherwise.
     func keysConflictingWithRunningScript(of entry: [UInt8]) -> ReadWriteSet? {
         guard let script = runningScript else { return nil }
-        let used: ReadWriteSet = ProposalSummary(entry).readWriteSet
+        let used = ProposalSummary(entry).readWriteSet
         return script.isExclusive || used.overlaps(script.summary.readWriteSet) ? used : nil
     }
 
@@ -333,8 +333,8 @@ final class ProposalWaitQueue {
 
     /// Returns the commands whose sending nodes are due for a notice that the command still waits, and schedules the next such notices.
     func takeProposalsDueForWaitNotice() -> [Proposal] {
-        let now: Instant = timing.now
-        let due: [Waiter] = waiters.filter { $0.nextStillWaitingNoticeAt <= now && $0.proposal.session != .none }
+        let now = timing.now
+        let due = waiters.filter { $0.nextStillWaitingNoticeAt <= now && $0.proposal.session != .none }
         for waiter in due { waiter.nextStillWaitingNoticeAt = now + Self.stillWaitingNoticeInterval }
         return due.map(\.proposal)
     }
@@ -342,7 +342,7 @@ final class ProposalWaitQueue {
     /// Empties the queue, and returns its proposals. Scripts that are being retried on the table's thread are left out, since they are in
     /// the `ProposalQueue` too, which returns them.
     func removeAll() -> [Proposal] {
-        let removed: [Waiter] = exchange(&waiters, with: [])
+        let removed = exchange(&waiters, with: [])
         for waiter in removed { unregister(waiter) }
         invariant(byteCount == 0 && procedureCount == 0, "the totals count only the waiters")
         keysClaimedByScripts = KeysClaimedByScripts()

@@ -77,8 +77,8 @@ final class ClientProposals {
         guard SessionCommand.takesLocks(command), replica.proposals.waitQueue.count > 0 || !barredKeys().isEmpty,
             case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactionRecovery.state) == nil
         else { return false }
-        let locks: ReadWriteSet = step.readWriteSet
-        let waits: Bool = step.isLock && replica.status.level >= .v4
+        let locks = step.readWriteSet
+        let waits = step.isLock && replica.status.level >= .v4
         return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waitQueue.wouldLocksDelayScript(locks)
     }
 

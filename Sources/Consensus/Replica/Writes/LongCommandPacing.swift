@@ -31,7 +31,7 @@ struct LongCommandPacing {
         }
         // Also check that no step is queued, so that steps do not pile up. `stepsInFlight` alone can be too low, since it is also
         // decremented when an earlier leader's steps are applied.
-        let countMax: Int = proposals.hasProposableCommand ? 1 : farRoundTrip.map(Self.stepsInFlightMax) ?? 1
+        let countMax = proposals.hasProposableCommand ? 1 : farRoundTrip.map(Self.stepsInFlightMax) ?? 1
         guard stepsInFlight < countMax, !proposals.hasQueuedLongCommandStep else { return false }
         stepsInFlight += 1
         return true

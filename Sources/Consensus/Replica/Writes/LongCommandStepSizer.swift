@@ -36,7 +36,7 @@ package struct LongCommandStepSizer {
         currentMeasurement = next
         guard next.stepCount >= Self.stepsBetweenAdjustments || next.busyTime >= Self.targetStepDuration * Self.stepsBetweenAdjustments
         else { return }
-        let allowed: TimeSpan = Swift.max(Self.targetStepDuration * next.stepCount, now - (next.since + next.busyTime))
+        let allowed = Swift.max(Self.targetStepDuration * next.stepCount, now - (next.since + next.busyTime))
         if next.busyTime > allowed {
             workLimitMultiplier = Swift.max(workLimitMultiplier / 2, 1)
         } else if next.busyTime * 2 <= allowed, workUnitsPerStep < .max {

@@ -52,7 +52,7 @@ final class ProposalQueue {
     }
 
     func add(_ proposal: Proposal) {
-        var proposal: Proposal = proposal
+        var proposal = proposal
         if !waitQueue.addIfMustWait(&proposal) { append(proposal) }
     }
 
@@ -166,7 +166,7 @@ final class ProposalQueue {
     /// That thread got only as far as the proposal numbered `processedUpTo`, so later ones lose their numbers and are passed to it again.
     func applyProcedureResults(processedUpTo reached: UInt64, _ resolution: (Proposal, ProcedureCall) -> ProcedureRunResult) {
         guard let start = queued.firstIndex(where: { $0.procedureToRun != nil }) else { return }
-        let rest: [Proposal] = Array(queued[start...])
+        let rest = Array(queued[start...])
         queued.removeLast(rest.count)
         for var proposal in rest {
             adjustByteAndProcedureCounts(for: proposal, by: -1)
@@ -197,7 +197,7 @@ final class ProposalQueue {
         var passing: [Proposal] = []
         var passed: [Proposal] = []
         var sessions: Set<SessionID> = []
-        var barsLocks: Bool = false
+        var barsLocks = false
         for proposal in queued[first...] {
             if proposal.procedureToRun != nil, proposal.summary?.firstWaitBeganAt != nil { barsLocks = true }
             if proposal.procedureToRun != nil || barsLocks && SessionCommand.takesLocks(proposal.command) {
@@ -233,12 +233,12 @@ final class ProposalQueue {
     /// command, or one that will change or lock a claimed key. The script need not wait for `rowsWrittenBySlowScripts`.
     func newestProposal(toAwaitBy call: ProcedureCall, claiming keys: ReadWriteSet) -> ProposalSummary? {
         let predecessor = CommandID(session: call.id.session, sequence: call.previousSequenceInSession)
-        let readsUnappliedRows: Bool = !call.watchesKeys && !keys.usesWholeDatabase
+        let readsUnappliedRows = !call.watchesKeys && !keys.usesWholeDatabase
         func writer(_ proposal: inout Proposal) -> ProposalSummary? {
             guard proposal.procedureToRun == nil else { return nil }
-            let summary: ProposalSummary = proposal.summarize()
+            let summary = proposal.summarize()
             guard summary.writtenRows == nil || !readsUnappliedRows else { return nil }
-            let isInTheWay: Bool = summary.readWriteSet.overlaps(keys) || summary.lockRequest != nil && summary.readWriteSet.shares(keys)
+            let isInTheWay = summary.readWriteSet.overlaps(keys) || summary.lockRequest != nil && summary.readWriteSet.shares(keys)
             return isInTheWay || proposal.id == predecessor ? summary : nil
         }
         for index in queued.indices.reversed() { if let found = writer(&queued[index]) { return found } }

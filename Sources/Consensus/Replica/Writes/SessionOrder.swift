@@ -96,7 +96,7 @@ package struct SessionOrder {
     }
 
     package mutating func recordApplied(_ command: AppliedCommand) {
-        let sequence: UInt64 = command.sequence
+        let sequence = command.sequence
         updateProgress(command.session) { progress in
             let wasOvertaken: Bool =
                 !progress.sequencesDelayedInWaitQueue.isEmpty && progress.sequencesDelayedInWaitQueue.remove(sequence) != nil

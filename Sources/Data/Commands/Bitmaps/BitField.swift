@@ -44,7 +44,7 @@ struct BitField: Hashable, Sendable {
     /// Writes the field. The value must already be long enough.
     func store(_ number: Int64, in value: inout StringValue) {
         let start = Int(offset) / 8
-        var bytes: Bytes = value.bytes(in: start..<byteCountNeeded)
+        var bytes = value.bytes(in: start..<byteCountNeeded)
         var bits = UInt64(bitPattern: number)
         for index in bytes.indices.reversed() {
             let part = part(at: start + index)
@@ -130,7 +130,7 @@ struct BitFieldOperation: Hashable, Sendable {
 
     /// The operation as arguments of `BITFIELD`. Each write states its overflow mode, or it would inherit that of an earlier write.
     var words: CommandText {
-        let type: String = "\(field.isSigned ? "i" : "u")\(field.width)"
+        let type = "\(field.isSigned ? "i" : "u")\(field.width)"
         let target: CommandText = "\(Bytes(type.utf8)) \(field.offset)"
         let rule: CommandText = overflow == .wrap ? "WRAP" : overflow == .saturate ? "SAT" : "FAIL"
         return action == .get ? "GET \(target)" : "OVERFLOW \(rule) \(action == .set ? "SET" : "INCRBY") \(target) \(number)"

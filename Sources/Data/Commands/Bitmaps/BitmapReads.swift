@@ -18,7 +18,7 @@ struct ReadBits: ReadOperation {
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        let value: StringValue = try rows.string(of: key, reading: fields.count * BitField.byteCountMax) ?? .empty
+        let value = try rows.string(of: key, reading: fields.count * BitField.byteCountMax) ?? .empty
         return .integers(fields.map { $0.number(in: value) })
     }
 }
@@ -45,7 +45,7 @@ struct CountBits: ReadOperation {
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        let value: StringValue = try rows.string(of: key, reading: range.byteCountMax) ?? .empty
+        let value = try rows.string(of: key, reading: range.byteCountMax) ?? .empty
         guard !range.isReversed, let bits = range.bits(byteCount: value.count) else { return .integer(0) }
         return .integer(Int64(value.countOfOnes(in: bits)))
     }

@@ -70,7 +70,7 @@ struct ChangeBits: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         let length = byteCountNeeded
         guard length <= context.valueBytesMax else { return .failed(.valueTooLarge) }
-        var value: StringValue = try rows.string(of: key, reading: operations.count * BitField.byteCountMax) ?? .empty
+        var value = try rows.string(of: key, reading: operations.count * BitField.byteCountMax) ?? .empty
         value.grow(to: length)
         let results = operations.map { $0.apply(to: &value) }
         if length > 0 { try rows.put(key, value, expiry: .unchanged, slot: context.slot) }

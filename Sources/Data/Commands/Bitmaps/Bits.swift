@@ -16,8 +16,8 @@ extension StringValue {
         sequence(state: range.lowerBound) { next -> (firstBit: Int, bytes: Bytes, bits: Range<Int>)? in
             guard next < range.upperBound else { return nil }
             let (start, bytes): (Int, Bytes) = chunk(at: next / 8)
-            let firstBit: Int = start * 8
-            let bits: Range<Int> = next - firstBit..<min(range.upperBound - firstBit, bytes.count * 8)
+            let firstBit = start * 8
+            let bits = next - firstBit..<min(range.upperBound - firstBit, bytes.count * 8)
             next += bits.count
             return (firstBit, bytes, bits)
         }

@@ -252,7 +252,7 @@ struct CommandOptions {
     /// Like `timeToLive`, but for hash fields, whose TTL may be 0.
     mutating func fieldTimeToLive() throws(RequestError) -> TimeToLive? {
         guard let unit = timeUnit() else { return nil }
-        let index: Int = try next()
+        let index = try next()
         guard try request.integer(index) >= 0 else { throw request.invalidTimeToLive }
         return try request.timeToLive(index, unit)
     }

@@ -30,7 +30,7 @@ package struct CommandText: ExpressibleByStringInterpolation, StringInterpolatio
                 if !text.isEmpty { text.append(UInt8(ascii: index == 0 ? "\n" : " ")) }
                 Self.quote(word.prefix(Self.bytesMax), into: &text)
                 guard text.count > Self.bytesMax else { continue }
-                let parts: [ArraySlice<UInt8>] = text.prefix(Self.bytesMax).split(separator: UInt8(ascii: "\n"))
+                let parts = text.prefix(Self.bytesMax).split(separator: UInt8(ascii: "\n"))
                 return Self.cutMark + parts.map { String(decoding: $0, as: UTF8.self) }.joined(separator: "; ")
             }
         }

@@ -247,7 +247,7 @@ extension WriteOperation {
 
     /// The keyspace notifications of a write applied at `time`. Hash fields get a different event if their TTL has passed by then.
     package func events(of key: Key, isRemoved: Bool, at time: UInt64) -> [KeyEvent] {
-        let write: Self = changedHash == nil ? self : anchored(at: time, zeroingPast: true)
+        let write = changedHash == nil ? self : anchored(at: time, zeroingPast: true)
         return isRemoved ? write.events(forRemoved: key) : write.events(for: key)
     }
 

@@ -14,7 +14,7 @@ package enum KeyPattern {
 
     /// Returns the shard boundaries that match a pattern's prefix but lie above its upper end. The upper ends are taken from `keys`.
     package static func bounds(_ bounds: @autoclosure () -> [Key], beyond keys: [Key]) -> [Key] {
-        let ends: [Key] = keys.filter { $0.last == 0xFF && $0.suffix(upperSuffix.count).elementsEqual(upperSuffix) }
+        let ends = keys.filter { $0.last == 0xFF && $0.suffix(upperSuffix.count).elementsEqual(upperSuffix) }
         guard !ends.isEmpty else { return [] }
         return bounds().filter { bound in bound.contains(0xFF) && ends.contains { bound.starts(with: $0) } }
     }

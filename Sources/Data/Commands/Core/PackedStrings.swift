@@ -16,10 +16,10 @@ struct PackedStrings: RandomAccessCollection, Equatable, Sendable {
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {
-        let count: Int = try reader.readCount()
-        var ahead: ByteReader = reader
+        let count = try reader.readCount()
+        var ahead = reader
         for _ in 0..<count {
-            let length: Int = try ahead.readCount()
+            let length = try ahead.readCount()
             _ = try ahead.readView(length)
             ranges.append(ahead.offset - reader.offset - length..<ahead.offset - reader.offset)
         }

@@ -12,7 +12,7 @@ package struct RequestKeys {
     /// Returns Redis's key flags for `uses[index]`.
     package func flags(at index: Int) -> [KeyPositions.Access] {
         guard index >= describedFlags.count else { return describedFlags[index].filter { $0 != .variable } }
-        let access: KeyUse.Access = uses[index].access
+        let access = uses[index].access
         return access == .readWrite ? [.readWrite, .access, .update] : access == .write ? [.overwrite, .update] : [.readOnly, .access]
     }
 

@@ -12,16 +12,16 @@ package struct KeyExport {
 
     /// Writes one key. Returns false if it has expired. `didWrite` is called after each chunk, so that the caller can flush the bytes.
     package func write(_ key: Key, to file: inout RDBFileWriter, didWrite: (inout RDBFileWriter) throws -> Void) throws -> Bool {
-        let state: KeyState? = try rows.state(of: key)
+        let state = try rows.state(of: key)
         switch try rows.content(of: key, state) {
         case nil: return false
         case .string(let value):
             file.begin(key, .string, count: 1, expiresAt: state?.expiresAt, firstExpiry: nil)
             file.write(.string(value.bytes))
         case .collection(let collection):
-            var count: UInt64 = collection.kind == .stream ? 0 : collection.count
+            var count = collection.kind == .stream ? 0 : collection.count
             if collection.kind == .stream { try forEachPage(of: collection) { _ in count += 1 } }
-            let firstExpiry: Int64? = collection.kind == .hash ? collection.details.first.map(Int64.init(clamping:)) : nil
+            let firstExpiry = collection.kind == .hash ? collection.details.first.map(Int64.init(clamping:)) : nil
             file.begin(key, KeyKind(collection.kind), count: count, expiresAt: state?.expiresAt, firstExpiry: firstExpiry)
             try forEachChunk(of: .collection(collection)) {
                 file.write($0)
@@ -43,7 +43,7 @@ package struct KeyExport {
 
     private func forEachPage(of collection: Collection, _ body: ([Element]) throws -> Void) throws {
         var page: [Element] = []
-        var byteCount: Int = 0
+        var byteCount = 0
         func add(_ element: Element) throws -> Bool {
             page.append(element)
             byteCount += element.subkey.count + element.value.count
@@ -71,7 +71,7 @@ package struct KeyExport {
         case .hash:
             .hash(
                 try page.map {
-                    let time: UInt64? = collection.details.isEmpty ? nil : try rows.expiry(ofFieldAt: $0.subkey, of: collection)
+                    let time = collection.details.isEmpty ? nil : try rows.expiry(ofFieldAt: $0.subkey, of: collection)
                     return RDBValue.Field(name: MemberSubkey.member($0.subkey), value: $0.value, expiresAt: time.map(Int64.init(clamping:)))
                 })
         }

@@ -31,7 +31,7 @@ struct MemberCursor {
         ReplyForm { outcome in
             guard case .page(let next, var items) = outcome else { return nil }
             guard next != 0 else { return ReplyForm.page.reply(to: outcome) }
-            let bucket: UInt64 = (next - 1) >> Self.shift
+            let bucket = (next - 1) >> Self.shift
             guard isBucket, bucket > hash >> Self.shift else {
                 // Only a full hash gets past a bucket that fills a page. A hash small enough to look like a bucket would skip members.
                 return next >= Self.bucketCount

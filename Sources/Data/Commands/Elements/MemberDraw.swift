@@ -52,11 +52,11 @@ struct MemberDraw {
     /// Draws `count` members with repetition. Returns nil if they exceed the answer limit.
     mutating func repeatedly(_ count: Int, from rows: some ReadableRows, in context: OperationContext) throws -> [Element]? {
         guard count <= Outcome.bytesMax / 16 else { return nil }
-        var budget: AnswerBudget = context.budget
+        var budget = context.budget
         // Read all members once, since each draw would otherwise read dozens.
         if context.rules >= .fifth, isMuch(count) { few = try all(from: rows, toDraw: count, budget) }
         var drawn: [Element] = []
-        var byteCount: Int = 0
+        var byteCount = 0
         while drawn.count < count, let element = try next(from: rows) {
             // This early exit needs no feature level: either the remaining draws read nothing, or any `WorkLimit` is used up by now.
             byteCount += BoundedAnswer.byteCount(of: Self.byteCount(of: element) - Self.itemBytes)
@@ -70,7 +70,7 @@ struct MemberDraw {
     mutating func distinct(_ count: Int, from rows: some ReadableRows, in context: OperationContext) throws -> [Element]? {
         let count = min(max(count, 0), Int(clamping: collection.count) - due.count)
         guard count <= Outcome.bytesMax / 16 else { return nil }
-        var budget: AnswerBudget = context.budget
+        var budget = context.budget
         if readsAll || isMuch(count) {
             var all = try all(from: rows, toDraw: count, budget)
             if count >= all.count { return all }
@@ -98,11 +98,11 @@ struct MemberDraw {
 
     /// Reads all unexpired members. For each, it charges `budget` with that member's expected share of `count` draws.
     private func all(from rows: some ReadableRows, toDraw count: Int = 0, _ budget: AnswerBudget = .unlimited) throws -> [Element] {
-        var budget: AnswerBudget = budget
+        var budget = budget
         var all: [Element] = []
         try rows.forEachElement(in: MemberSubkey.all, of: collection) {
             guard !due.contains($0.subkey) else { return true }
-            let element: Element = trimmed($0)
+            let element = trimmed($0)
             try budget.spend(Self.byteCount(of: element) * count / max(Int(clamping: collection.count), 1))
             all.append(element)
             return true

@@ -16,22 +16,22 @@ struct MemberOrder {
 
     /// Returns the index of a member's entry, or where to insert it. It reads elements only if other entries have the same hash prefix.
     func index(of subkey: Bytes, isNew: Bool, in collection: Collection, _ rows: some ReadableRows) throws -> Int {
-        let wanted: Int = Self.prefix(of: subkey)
-        var first: Int = 0
-        var end: Int = count
+        let wanted = Self.prefix(of: subkey)
+        var first = 0
+        var end = count
         while first < end {
-            let middle: Int = (first + end) / 2
+            let middle = (first + end) / 2
             if prefix(at: middle) < wanted { first = middle + 1 } else { end = middle }
         }
         while end < count, prefix(at: end) == wanted { end += 1 }
-        let otherCount: Int = end - first - (isNew ? 0 : 1)
+        let otherCount = end - first - (isNew ? 0 : 1)
         guard otherCount > 0 else { return first }
         let before = ElementRange(from: MemberSubkey.from(UInt64(wanted) << Self.prefixShift), to: subkey)
         return try first + rows.elements(in: before, of: collection, limit: otherCount).count
     }
 
     mutating func insert(_ subkey: Bytes, at index: Int, position: Int) {
-        let number: Int = Self.prefix(of: subkey) << 10 | position
+        let number = Self.prefix(of: subkey) << 10 | position
         var entry: UInt64 = 0
         for place in 0..<Self.entryBytes { entry = entry << 8 | UInt64(Self.digit(number >> (5 * place))) }
         // Reserve the exact size: a doubled capacity would be too large for the allocator's fast path.
@@ -46,14 +46,14 @@ struct MemberOrder {
         // The two digits of a position compare as one number.
         let removed = Int(text[index * Self.entryBytes + 3]) << 8 | Int(text[index * Self.entryBytes + 4])
         text.removeSubrange(index * Self.entryBytes..<(index + 1) * Self.entryBytes)
-        let count: Int = count
+        let count = count
         text.withUnsafeMutableBytes { text in
             for other in 0..<count {
-                let offset: Int = other &* Self.entryBytes &+ 3
+                let offset = other &* Self.entryBytes &+ 3
                 let digits = UInt16(bigEndian: text.loadUnaligned(fromByteOffset: offset, as: UInt16.self))
                 // Decrement with a borrow: if the last digit is `0`, it becomes the highest digit, and the first digit goes down.
                 let step: UInt16 = digits & 0xFF == UInt16(Self.digit(0)) ? 256 - 31 : 1
-                let next: UInt16 = digits &- (digits > removed ? step : 0)
+                let next = digits &- (digits > removed ? step : 0)
                 text.storeBytes(of: next.bigEndian, toByteOffset: offset, as: UInt16.self)
             }
         }
@@ -64,7 +64,7 @@ struct MemberOrder {
         guard indexes.count == count else { return false }
         indexes.initialize(repeating: -1)
         for index in indexes.indices {
-            let position: Int = position(at: index)
+            let position = position(at: index)
             guard position < indexes.count, indexes[position] < 0 else { return false }
             indexes[position] = Int16(truncatingIfNeeded: index)
         }
@@ -72,7 +72,7 @@ struct MemberOrder {
     }
 
     private func prefix(at index: Int) -> Int {
-        let offset: Int = index * Self.entryBytes
+        let offset = index * Self.entryBytes
         return Self.number(text[offset], text[offset + 1]) << 5 | Self.value(text[offset + 2])
     }
 
@@ -92,7 +92,7 @@ extension OpenCollection {
         if header.count == 0, context.isFourthLevel { header.order = [] }
         guard let text = header.order.take() else { return }
         var order = MemberOrder(text: text)
-        let hasOnlyIntegers: Bool = header.kind == .set && order.count == 0
+        let hasOnlyIntegers = header.kind == .set && order.count == 0
         if hasOnlyIntegers, MemberSubkey.integer(subkey) != nil {
             if header.count < SmallCollection.integersMax { header.order = [] }
             return
@@ -100,7 +100,7 @@ extension OpenCollection {
         guard header.count < SmallCollection.countMax(of: header.kind) else { return }
         if hasOnlyIntegers, header.count > 0 { order = try orderOfIntegers(in: rows) }
         guard order.count == header.count else { return }
-        let index: Int = try order.index(of: subkey, isNew: true, in: header, rows)
+        let index = try order.index(of: subkey, isNew: true, in: header, rows)
         order.insert(subkey, at: index, position: order.count)
         header.order = order.text
     }
@@ -109,15 +109,15 @@ extension OpenCollection {
     mutating func removeFromOrder(_ subkey: Bytes, in rows: some ReadableRows) throws {
         guard header.order?.isEmpty == false, let text = header.order.take() else { return }
         var order = MemberOrder(text: text)
-        let index: Int = try order.index(of: subkey, isNew: false, in: header, rows)
+        let index = try order.index(of: subkey, isNew: false, in: header, rows)
         guard index < order.count else { return }
         order.remove(at: index)
         header.order = order.text
     }
 
     private func orderOfIntegers(in rows: some ReadableRows) throws -> MemberOrder {
-        let members: [Element] = try rows.elements(in: MemberSubkey.all, of: header, limit: Int(header.count))
-        let ascending: [Int] = SmallCollection.ascendingIndexes(of: members) { MemberSubkey.integer($0.subkey) } ?? []
+        let members = try rows.elements(in: MemberSubkey.all, of: header, limit: Int(header.count))
+        let ascending = SmallCollection.ascendingIndexes(of: members) { MemberSubkey.integer($0.subkey) } ?? []
         var order = MemberOrder(text: [])
         for (position, index) in ascending.enumerated().sorted(by: { $0.element < $1.element }) {
             order.insert(members[index].subkey, at: index, position: position)

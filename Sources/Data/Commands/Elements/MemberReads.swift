@@ -94,9 +94,9 @@ struct MemberScan: ReadOperation {
         let glob = pattern.map { Glob($0) }
         let due = try rows.dueFields(of: collection)
         var answer: [Bytes] = []
-        var budget: AnswerBudget = context.budget
+        var budget = context.budget
         func append(_ element: Element) throws {
-            let member: Bytes = MemberSubkey.member(element.subkey)
+            let member = MemberSubkey.member(element.subkey)
             guard glob?.matches(member) ?? true, !due.contains(element.subkey) else { return }
             try budget.spend(member.count + (hasValues ? element.value.count : 0))
             answer.append(member)
@@ -174,7 +174,7 @@ struct RandomMembers: ReadOperation {
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let collection = try rows.collection(of: key, kind) else { return isSingle ? .value(nil) : .values([]) }
-        let due: Set<Bytes> = try rows.dueFields(of: collection)
+        let due = try rows.dueFields(of: collection)
         var draw = MemberDraw(collection, without: due, seed: seed, withValues: withValues)
         if isSingle { return .value(try draw.next(from: rows).map { MemberSubkey.member($0.subkey) }) }
         let wanted = Int(clamping: count.magnitude)

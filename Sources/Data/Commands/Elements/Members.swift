@@ -26,12 +26,12 @@ extension ReadableRows {
     func memberValues(_ members: [Bytes], of key: Key, _ kind: Collection.Kind, budget: AnswerBudget = .unlimited) throws -> [Bytes?] {
         guard let collection = try collection(of: key, kind) else { return members.map { _ in nil } }
         let due = try dueFields(of: collection)
-        var budget: AnswerBudget = budget
+        var budget = budget
         var reads = SharedReads<Bytes, Bytes>()
         return try members.map { member in
             let subkey = MemberSubkey.of(member)
             guard !due.contains(subkey) else { return nil }
-            let value: Bytes? = try reads.value(of: subkey, byteCount: \.count) { try element(subkey, of: collection) }
+            let value = try reads.value(of: subkey, byteCount: \.count) { try element(subkey, of: collection) }
             try budget.spend(value?.count ?? 0)
             return value
         }

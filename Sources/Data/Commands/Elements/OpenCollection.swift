@@ -77,14 +77,14 @@ struct OpenCollection {
         if header.count == 0, header.kind != .stream {
             if !isNew { _ = try rows.remove(key) }
         } else {
-            var header: Collection = try rankChanges.isEmpty ? header : settledHeader(in: &rows)
+            var header = try rankChanges.isEmpty ? header : settledHeader(in: &rows)
             if hasOtherExpiry { header.details = try rows.earliestExpiry(of: header) }
             try rows.put(key, header, expiry: expiry, slot: slot)
         }
     }
 
     private func settledHeader(in rows: inout some Rows) throws -> Collection {
-        var settled: OpenCollection = self
+        var settled = self
         try RankIndex.settle(&settled, &rows)
         return settled.header
     }

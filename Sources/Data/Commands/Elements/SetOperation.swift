@@ -55,8 +55,8 @@ extension WriteProgress {
     ) {
         let doneCount = Int(clamping: numbers.first ?? 0)
         var page: [Element] = []
-        var position: Int = 0
-        var isLast: Bool = true
+        var position = 0
+        var isLast = true
         try rows.forEachMember(of: set, isOrdered: true) { member in
             position += 1
             guard position > doneCount else { return true }

@@ -34,7 +34,7 @@ enum SmallCollection {
             return
         }
         try withUnsafeTemporaryAllocation(of: Int16.self, capacity: members.count) { indexes in
-            let isValid: Bool = MemberOrder(text: text).fill(indexes: indexes)
+            let isValid = MemberOrder(text: text).fill(indexes: indexes)
             for position in members.indices { if try !body(members[isValid ? Int(indexes[position]) : position]) { return } }
         }
     }
@@ -57,7 +57,7 @@ extension ReadableRows {
     /// hash order like a large one, as entries below feature level 4 require.
     @inline(__always) func forEachMember(of collection: Collection, isOrdered: Bool, _ body: (Element) throws -> Bool) throws {
         var pages = ElementPages(MemberSubkey.all, of: collection)
-        var members: [Element] = try pages.next(from: self)
+        var members = try pages.next(from: self)
         if isOrdered, collection.count <= SmallCollection.countMax, collection.order != nil || collection.kind == .set {
             while members.count < collection.count,
                 members.reduce(0, { $0 + $1.subkey.count + $1.value.count }) <= SmallCollection.bytesMax,
@@ -75,7 +75,7 @@ extension ReadableRows {
 
     /// Returns all members in Redis's order, including expired fields. Returns nil unless Redis would scan the collection in one page.
     func smallMembers(of collection: Collection, in context: OperationContext) throws -> [Element]? {
-        let isShort: Bool = collection.count <= SmallCollection.countMax(of: collection.kind)
+        let isShort = collection.count <= SmallCollection.countMax(of: collection.kind)
         guard context.isFourthLevel, isShort || collection.kind == .set && collection.count <= SmallCollection.integersMax else {
             return nil
         }

@@ -11,17 +11,17 @@ struct GeoOrder {
 
     init(of area: GeoQuery.Area, around center: GeoPoint) {
         let (radius, corners): (Double, [GeoPoint]) = Self.extent(of: area, around: center)
-        let fitting: Int = (0..<32).count { radius * Double(1 << $0) < Self.mapRadius } - 1
-        let nearPole: Int = [66.0, 80.0].count { abs(center.latitude) > $0 }
+        let fitting = (0..<32).count { radius * Double(1 << $0) < Self.mapRadius } - 1
+        let nearPole = [66.0, 80.0].count { abs(center.latitude) > $0 }
         let estimate = GeoCell(of: center, steps: min(max(fitting - nearPole, 1), GeoCell.stepsMax))
-        let isEnough: Bool = estimate.steps == 1 || Self.neighbours(of: estimate, reach: corners[0], corners[1])
+        let isEnough = estimate.steps == 1 || Self.neighbours(of: estimate, reach: corners[0], corners[1])
         cells = (isEnough ? estimate : GeoCell(of: center, steps: estimate.steps - 1)).surroundings(wrappingAtPoles: true).map(\.scores)
     }
 
     /// Requires that matches with the same score are in the order of their members.
     func sorted(_ matches: [GeoQuery.Match]) -> [GeoQuery.Match] {
         let ranks: [(cell: Int, score: Double)] = matches.map { match in
-            let score: Double = match.score.number
+            let score = match.score.number
             return (cells.firstIndex { Double($0.lowerBound) <= score && score < Double($0.upperBound) } ?? cells.count, score)
         }
         return matches.indices.sorted { ranks[$0] < ranks[$1] }.map { matches[$0] }
@@ -30,8 +30,8 @@ struct GeoOrder {
     /// The radius in metres, and the south-western and north-eastern corners of a bounding box.
     private static func extent(of area: GeoQuery.Area, around center: GeoPoint) -> (radius: Double, corners: [GeoPoint]) {
         func corners(across: Double, up: Double) -> [GeoPoint] {
-            let height: Double = GeoPoint.degrees(up)
-            let width: Double = GeoPoint.degrees(across) / cos((abs(center.latitude) + height) * Double.pi / 180)
+            let height = GeoPoint.degrees(up)
+            let width = GeoPoint.degrees(across) / cos((abs(center.latitude) + height) * Double.pi / 180)
             return [
                 GeoPoint(longitude: center.longitude - width, latitude: center.latitude - height),
                 GeoPoint(longitude: center.longitude + width, latitude: center.latitude + height),
@@ -52,9 +52,9 @@ struct GeoOrder {
     /// Whether the cell and its neighbours cover the bounding box. Neighbours wrap around at the map's edges.
     private static func neighbours(of cell: GeoCell, reach southWest: GeoPoint, _ northEast: GeoPoint) -> Bool {
         func reach(_ index: UInt32, _ bound: Double, _ lower: Double, _ upper: Double) -> Bool {
-            let size: Double = 2 * bound / Double(cell.sideCount)
-            let previous: Int = (Int(index) + cell.sideCount - 1) % cell.sideCount
-            let next: Int = (Int(index) + 1) % cell.sideCount
+            let size = 2 * bound / Double(cell.sideCount)
+            let previous = (Int(index) + cell.sideCount - 1) % cell.sideCount
+            let next = (Int(index) + 1) % cell.sideCount
             let start = Double(previous) * size - bound
             let end = Double(next + 1) * size - bound
             return start <= lower && upper <= end

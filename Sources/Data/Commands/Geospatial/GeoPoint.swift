@@ -69,13 +69,13 @@ struct GeoPoint: Hashable {
         var y: Double = 0
         var z: Double = 0
         for point in points {
-            let longitude: Double = Self.radians(point.longitude)
-            let latitude: Double = Self.radians(point.latitude)
+            let longitude = Self.radians(point.longitude)
+            let latitude = Self.radians(point.latitude)
             x = x + cos(latitude) * cos(longitude)
             y = y + cos(latitude) * sin(longitude)
             z = z + sin(latitude)
         }
-        let latitude: Double = atan2(z, (x * x + y * y).squareRoot()) * 180 / .pi
+        let latitude = atan2(z, (x * x + y * y).squareRoot()) * 180 / .pi
         self.init(longitude: atan2(y, x) * 180 / .pi, latitude: min(max(latitude, -Self.latitudeMax), Self.latitudeMax))
     }
 
@@ -137,7 +137,7 @@ struct GeoCell: Hashable {
     func surroundings(wrappingAtPoles: Bool) -> [GeoCell] {
         var cells: [GeoCell] = []
         for (east, north) in [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)] {
-            let row: Int = wrappingAtPoles ? (Int(row) + north + sideCount) % sideCount : Int(row) + north
+            let row = wrappingAtPoles ? (Int(row) + north + sideCount) % sideCount : Int(row) + north
             guard 0..<sideCount ~= row else { continue }
             // Columns wrap around from east to west.
             let column = (Int(column) + east + sideCount) % sideCount

@@ -66,7 +66,7 @@ struct GeoQuery: Equatable, Sendable {
         let point = GeoPoint(longitude: longitude.number, latitude: latitude.number)
         coder.require(point.isValid && across.number >= 0 && up.number >= 0 && countMax > 0, "a geospatial search")
         guard shape < 2 else {
-            let bytes: Bytes = member ?? []
+            let bytes = member ?? []
             func number(at offset: Int) -> Double { Double(bitPattern: bytes.orderedNumber(at: offset)) }
             let corners: [GeoPoint] = stride(from: 0, to: bytes.count, by: 16).map {
                 GeoPoint(longitude: number(at: $0), latitude: number(at: $0 + 8))
@@ -87,7 +87,7 @@ struct GeoQuery: Equatable, Sendable {
             }
         guard let origin else { return .failure(.noCenterMember) }
         var matches: [Match] = []
-        var remaining: Int = min(candidatesMax, .max - 1)
+        var remaining = min(candidatesMax, .max - 1)
         search: for scores in area.cells(around: origin).map(\.scores) {
             let lower = Score(Double(scores.lowerBound))
             let upper = Score(Double(scores.upperBound))
@@ -123,7 +123,7 @@ extension GeoQuery.Area {
             // A point is inside if a line from it to the east crosses an odd number of edges.
             let crossings: Int = zip(corners, corners.dropFirst() + corners.prefix(1)).count { one, two in
                 guard (one.latitude > point.latitude) != (two.latitude > point.latitude) else { return false }
-                let share: Double = (point.latitude - one.latitude) / (two.latitude - one.latitude)
+                let share = (point.latitude - one.latitude) / (two.latitude - one.latitude)
                 return point.longitude < one.longitude + share * (two.longitude - one.longitude)
             }
             return crossings.isMultiple(of: 2) ? nil : center.distance(to: point)

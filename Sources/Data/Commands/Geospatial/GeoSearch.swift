@@ -169,7 +169,7 @@ private struct GeoRequest {
 
     /// `count longitude latitude …`
     private mutating func takePolygon(from options: inout CommandOptions) throws {
-        let count: Int64 = try options.integer(from: .min, else: "ERR invalid number of vertices")
+        let count = try options.integer(from: .min, else: "ERR invalid number of vertices")
         guard count >= 3, count <= options.remainingCount / 2 else {
             throw RequestError("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices")
         }

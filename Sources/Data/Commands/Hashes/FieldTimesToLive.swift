@@ -138,7 +138,7 @@ struct HashGetAndExpire: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var hash = try rows.openExistingHash(key) else { return .values(fields.map { _ in nil }) }
-        var budget: AnswerBudget = context.budget
+        var budget = context.budget
         var reads = SharedReads<Bytes, Bytes>()
         let values: [Bytes?] = try fields.map { name in
             guard let field = try rows.member(name, of: hash.header) else { return nil }
@@ -202,7 +202,7 @@ struct HashSetWithTTL: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         var hash = try rows.openHash(key)
-        let holds: Bool = try conditionsHold(for: hash.header, in: rows)
+        let holds = try conditionsHold(for: hash.header, in: rows)
         for (field, value) in fieldsAndValues.inPairs where holds {
             let subkey = MemberSubkey.of(field)
             try hash.putField(value, at: subkey, insteadOf: rows.element(subkey, of: hash.header), in: &rows, context)
@@ -229,7 +229,7 @@ struct HashSetWithTTL: WriteOperation {
 
     var redisCommand: CommandText {
         let ofFields: CommandText = "\("FNX", if: condition == .ifNoneExists) \("FXX", if: condition == .ifAllExist)"
-        let count: Int = fieldsAndValues.count / 2
+        let count = fieldsAndValues.count / 2
         return "HSETEX \(key: key) \(keyCondition.words) \(ofFields) \(timeToLive.words()) FIELDS \(count) \(fieldsAndValues)"
     }
 }

@@ -81,8 +81,8 @@ struct HashTake: WriteOperation {
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        let hasRepeats: Bool = fields.count > 1 && Set(fields).count < fields.count
-        var values: [Bytes?] = try rows.memberValues(fields, of: key, .hash, budget: hasRepeats ? .unlimited : context.budget)
+        let hasRepeats = fields.count > 1 && Set(fields).count < fields.count
+        var values = try rows.memberValues(fields, of: key, .hash, budget: hasRepeats ? .unlimited : context.budget)
         // A repeated field is already deleted, so it yields nil. Release 0.2.0 returns its value each time.
         var taken: Set<Bytes> = []
         for index in values.indices where !context.isSecondLevel && !taken.insert(fields[index]).inserted { values[index] = nil }

@@ -84,11 +84,11 @@ package struct Flush: WriteOperation {
 
     /// `progress.count` is the id of the last row examined.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        let lastRow: UInt64 = Self.lastRow(in: progress) ?? .max
+        let lastRow = Self.lastRow(in: progress) ?? .max
         guard let database, lastRow < .max || rows.size(of: database) != rows.count else { return try apply(to: &rows, in: context) }
-        let indexed: Database? = context.rules.usesIndex(of: database) ? database : nil
+        let indexed = context.rules.usesIndex(of: database) ? database : nil
         while rows.size(of: database) > 0, progress.count < lastRow {
-            let limit: Int = min(progress.affordable(Self.removalWork), scanCountMax)
+            let limit = min(progress.affordable(Self.removalWork), scanCountMax)
             let page = try rows.keys(after: UInt64(progress.count), limit: limit, onlyIn: indexed)
             guard let last = page.last else { break }
             for row in page where row.id <= lastRow && Database(of: row.key) == database {

@@ -35,7 +35,7 @@ package struct PutRow: WriteOperation {
     /// Returns the writes that turn a key's former row into the staged one. `formerID` is the key's former collection, if it still exists.
     package static func all(for key: Key, in rows: StagedRows, formerID: UInt64?, events: [KeyEvent]) throws -> [PutRow] {
         var first = PutRow(key: key, eventText: Bytes(events.map { "\($0.letter)\($0.name)" }.joined(separator: " ").utf8))
-        let state: KeyState? = try rows.state(of: key)
+        let state = try rows.state(of: key)
         first.expiresAt = state?.expiresAt ?? 0
         switch try rows.content(of: key, state) {
         case nil: return [first]
@@ -68,8 +68,8 @@ package struct PutRow: WriteOperation {
     /// Splits `changes` over several writes. Only the last one sets the key's expiry, which may already have passed.
     private func slices(of changes: [(key: Bytes, value: Bytes?)]) -> [PutRow] {
         stride(from: 0, to: max(changes.count, 1), by: Self.elementsMax).map { start in
-            var slice: PutRow = self
-            let part: ArraySlice<(key: Bytes, value: Bytes?)> = changes.dropFirst(start).prefix(Self.elementsMax)
+            var slice = self
+            let part = changes.dropFirst(start).prefix(Self.elementsMax)
             slice.strings = part.filter { $0.value == nil }.map(\.key)
             slice.removedCount = UInt32(slice.strings.count)
             for case (let subkey, let value?) in part { slice.strings += [subkey, value] }
@@ -154,12 +154,12 @@ package struct PutRow: WriteOperation {
 
     /// The equivalent Redis commands. Nil if the elements don't determine them, as for list positions, a stream's state, or field TTLs.
     private var elementCommands: CommandText? {
-        let removed: [Bytes] = Array(strings.prefix(Int(removedCount)))
+        let removed = Array(strings.prefix(Int(removedCount)))
         let written: [Element] = stride(from: removed.count, to: strings.count - 1, by: 2).map {
             Element(subkey: strings[$0], value: strings[$0 + 1])
         }
-        let members: [Element] = written.filter { MemberSubkey.isMember($0.subkey) }
-        let gone: [Bytes] = removed.filter(MemberSubkey.isMember).map(MemberSubkey.member)
+        let members = written.filter { MemberSubkey.isMember($0.subkey) }
+        let gone = removed.filter(MemberSubkey.isMember).map(MemberSubkey.member)
         let addition: CommandText
         switch kind {
         case .stream: return nil
@@ -177,7 +177,7 @@ package struct PutRow: WriteOperation {
             }
             addition = SortedSetAdd(key: key, members: scored).redisCommand
         }
-        let removal: CommandText = RemoveMembers(key: key, kind: kind, members: gone).redisCommand
+        let removal = RemoveMembers(key: key, kind: kind, members: gone).redisCommand
         return "\(addition, if: !members.isEmpty); \(removal, if: !gone.isEmpty)"
     }
 }

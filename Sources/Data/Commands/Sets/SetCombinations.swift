@@ -111,7 +111,7 @@ struct SetCombineInto: WriteOperation {
     func events(for key: Key) -> [KeyEvent] { [.set("s\(operation.word)store")] }
 
     var redisCommand: CommandText {
-        let name: String = "S\(operation.word.uppercased())STORE"
+        let name = "S\(operation.word.uppercased())STORE"
         return "\(Bytes(name.utf8)) \(key: destination) \(keys: sources)"
     }
 }

@@ -111,7 +111,7 @@ struct SetPop: WriteOperation {
             return isSingle
                 ? try draw.next(from: rows).map { [$0] } ?? [] : try draw.distinct(Int(clamping: count), from: rows, in: context)
         }
-        var budget: AnswerBudget = context.budget
+        var budget = context.budget
         var drawn: [Element] = []
         for range in rangesOfLongPop where drawn.count < count {
             try rows.forEachElement(in: range, of: set) { member in
@@ -129,7 +129,7 @@ struct SetPop: WriteOperation {
         guard !isSingle, let set = try rows.collection(of: key, .set), !progress.isShortPop(count, from: set, work: 3 * work) else {
             return try apply(to: &rows, in: context)
         }
-        let ranges: [ElementRange] = rangesOfLongPop
+        let ranges = rangesOfLongPop
         while progress.phase < ranges.count {
             let isRead = try progress.readPopped(ranges[progress.phase], of: set, in: rows, valueCount: Int(count)) {
                 [MemberSubkey.member($0.subkey)]

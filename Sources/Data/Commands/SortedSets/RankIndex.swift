@@ -59,7 +59,7 @@ enum RankIndex {
         fileprivate var entry: Bytes { RankIndex.entry(score, member) }
 
         fileprivate func follows(boundary subkey: Bytes) -> Bool {
-            let order: UInt64 = subkey.orderedNumber(at: 2)
+            let order = subkey.orderedNumber(at: 2)
             return order == score.order ? RankIndex.entry(atBoundary: subkey).precedes(entry) : order < score.order
         }
     }
@@ -78,14 +78,14 @@ enum RankIndex {
     /// Applies the collected changes in one batch. The result is the same as applying them one by one, since the elements depend only on
     /// the members, and on the highest level that the set ever had.
     static func settle(_ open: inout OpenCollection, _ rows: inout some Rows) throws {
-        let changes: [Change] = exchange(&open.rankChanges, with: [])
+        let changes = exchange(&open.rankChanges, with: [])
         // Sorting pairs of numbers is much faster than sorting the changes with their names.
         var order: [(score: UInt64, index: Int)] = changes.indices.map { (changes[$0].score.order, $0) }
         // A new boundary counts the entries since the previous one, so in ascending order each entry is counted once. Changes to the same
         // entry keep their order.
         order.sort { one, other in
             if one.score != other.score { return one.score < other.score }
-            let member: Bytes = changes[one.index].member
+            let member = changes[one.index].member
             return member == changes[other.index].member ? one.index < other.index : member.precedes(changes[other.index].member)
         }
         var plain: [Change] = []
@@ -104,9 +104,9 @@ enum RankIndex {
     /// Updates the boundaries' counts, reading and writing each boundary once. `changes` must be ascending, and none may be a boundary.
     private static func correctCounts(_ changes: [Change], in open: inout OpenCollection, _ rows: inout some Rows) throws {
         guard !changes.isEmpty else { return }
-        let first: Bytes = try firstEntry(of: open.header, rows)
+        let first = try firstEntry(of: open.header, rows)
         for level in stride(from: 1, through: height(open.header), by: 1) {
-            var end: Int = changes.count
+            var end = changes.count
             while end > 0, let before = try boundaryBefore(changes[end - 1].entry, level, first, open.header, rows) {
                 var difference: UInt64 = 0
                 repeat {
@@ -114,7 +114,7 @@ enum RankIndex {
                     difference &+= changes[end].difference
                 } while end > 0 && changes[end - 1].follows(boundary: before.subkey)
                 guard difference != 0 else { continue }
-                let count: UInt64 = before.value.orderedNumber() &+ difference
+                let count = before.value.orderedNumber() &+ difference
                 try open.put(Bytes(ordered: count), at: before.subkey, insteadOf: before.value, in: &rows)
             }
         }
@@ -142,7 +142,7 @@ enum RankIndex {
         let first = try firstEntry(of: open.header, from: open.lowestEntry, rows)
         open.lowestEntry = entry.precedes(first) ? entry : first
         // Only a new level needs the rank.
-        let isRanked: Bool = level > (rows.countsWork ? 0 : height)
+        let isRanked = level > (rows.countsWork ? 0 : height)
         let rank = isRanked ? try count(from: [], to: entry, below: height + 1, first, in: open.header, rows) : 0
         for boundaryLevel in stride(from: 1, through: max(level, height), by: 1) {
             if boundaryLevel > height {

@@ -52,8 +52,8 @@ struct SortedSetCombination: Equatable, Sendable {
             guard source.kind == .sortedSet || source.kind == .set else { throw WrongKind() }
             return source
         }
-        let sizes: [UInt64] = collections.map { $0?.count ?? 0 }
-        var order: [Int] = Array(keys.indices)
+        let sizes = collections.map { $0?.count ?? 0 }
+        var order = Array(keys.indices)
         // Redis goes from the smallest set to the largest, and the order decides how a sum is rounded.
         if context.isFourthLevel, operation != .difference { order.sort { (sizes[$0], $0) < (sizes[$1], $1) } }
         return Sources(
@@ -141,7 +141,7 @@ struct SortedSetCombine: ReadOperation {
         let scores = try combination.scores(in: rows, context)
         if combination.countsOnly { return .integer(min(Int64(scores.count), combination.countLimit > 0 ? combination.countLimit : .max)) }
         var answer = BoundedAnswer()
-        let sorted: [(key: Bytes, value: Double)] = scores.sorted { $0.value == $1.value ? $0.key.precedes($1.key) : $0.value < $1.value }
+        let sorted = scores.sorted { $0.value == $1.value ? $0.key.precedes($1.key) : $0.value < $1.value }
         for (member, score) in sorted where !answer.isTooLong {
             answer.append(member)
             answer.append(Score(score).text)
@@ -200,7 +200,7 @@ struct SortedSetStoreCombined: WriteOperation {
     func events(for key: Key) -> [KeyEvent] { [.sortedSet("z\(combination.operation.word)store")] }
 
     var redisCommand: CommandText {
-        let name: String = "Z\(combination.operation.word.uppercased())STORE"
+        let name = "Z\(combination.operation.word.uppercased())STORE"
         let weights: CommandText = combination.weights.isEmpty ? "" : "WEIGHTS \(combination.weights.map(\.text))"
         let aggregate: CommandText =
             switch combination.aggregate {

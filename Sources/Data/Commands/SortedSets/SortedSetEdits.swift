@@ -113,8 +113,8 @@ package struct SortedSetAdd: WriteOperation {
     package func events(for key: Key) -> [KeyEvent] { [.sortedSet(options.contains(.increments) ? "zincr" : "zadd")] }
 
     package var redisCommand: CommandText {
-        let flags: [Bytes] = Self.optionWords.filter { options.contains($0.value) }.map { Bytes($0.key.description.utf8) }
-        let pairs: [Bytes] = members.flatMap { [$0.score.text, $0.member] }
+        let flags = Self.optionWords.filter { options.contains($0.value) }.map { Bytes($0.key.description.utf8) }
+        let pairs = members.flatMap { [$0.score.text, $0.member] }
         return options == .increments ? "ZINCRBY \(key: key) \(pairs)" : "ZADD \(key: key) \(flags) \(pairs)"
     }
 }

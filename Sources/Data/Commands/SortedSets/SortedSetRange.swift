@@ -80,7 +80,7 @@ struct SortedSetRange: Equatable, Sendable {
     /// `start stop`
     var boundWords: CommandText {
         func word(_ kind: BoundKind, _ value: Bytes, inclusive: String, unbounded: String) -> Bytes {
-            let prefix: String = kind == .exclusive ? "(" : inclusive
+            let prefix = kind == .exclusive ? "(" : inclusive
             return kind == .unbounded ? Bytes(unbounded.utf8) : Bytes(prefix.utf8) + value
         }
         let low: Bytes

@@ -43,7 +43,7 @@ extension OpenCollection {
     }
 
     mutating func removeScored(_ element: Element, from rows: inout some Rows) throws {
-        let member: Bytes = MemberSubkey.member(element.subkey)
+        let member = MemberSubkey.member(element.subkey)
         try RankIndex.change(RankIndex.Change(score: Score(bytes: element.value), member: member, isInsertion: false), in: &self, &rows)
         try removeMember(element, from: &rows)
     }

@@ -119,7 +119,7 @@ struct Sort: ReadOperation {
     /// Returns the element with its weight, or nil if the weight must be a number and is not.
     func entry(of element: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws -> SortEntry? {
         if isUnsorted || isByText && weightPattern.isEmpty { return SortEntry(element: element) }
-        let weight: Bytes? = weightPattern.isEmpty ? element : try value(of: weightPattern, for: element, in: rows, context)
+        let weight = weightPattern.isEmpty ? element : try value(of: weightPattern, for: element, in: rows, context)
         guard !isByText, let weight else { return SortEntry(element: element, text: weight ?? []) }
         if weight.isEmpty, context.isFourthLevel { return SortEntry(element: element) }
         return Double(String(decoding: weight, as: UTF8.self)).flatMap { $0.isNaN ? nil : SortEntry(element: element, number: $0) }
@@ -142,7 +142,7 @@ struct Sort: ReadOperation {
         case .hash, .stream: throw WrongKind()
         case .list: return try rows.allElements(in: ListPositions.all, of: collection).map(\.value)
         case .set:
-            let ordered: [Element]? = try reorders(.set) ? nil : rows.smallMembers(of: collection, in: context)
+            let ordered = try reorders(.set) ? nil : rows.smallMembers(of: collection, in: context)
             return try (ordered ?? rows.allElements(in: MemberSubkey.all, of: collection)).map { MemberSubkey.member($0.subkey) }
         case .sortedSet:
             let range = SortedSetRange(isReversed: isUnsorted && isDescending)
@@ -206,7 +206,7 @@ struct SortInto: WriteOperation {
     var redisCommand: CommandText {
         let weights: CommandText = sort.weightPattern.isEmpty ? "" : "BY \(sort.weightPattern)"
         let limit: CommandText = sort.offset == 0 && sort.count == -1 ? "" : "LIMIT \(sort.offset) \(sort.count)"
-        let results: [Bytes] = sort.resultPatterns.flatMap { [Bytes("GET".utf8), $0] }
+        let results = sort.resultPatterns.flatMap { [Bytes("GET".utf8), $0] }
         let order: CommandText = "\("DESC", if: sort.isDescending) \("ALPHA", if: sort.isByText)"
         return "SORT \(key: sort.key) \(weights) \(limit) \(results) \(order) STORE \(key: destination)"
     }

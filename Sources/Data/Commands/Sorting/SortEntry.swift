@@ -14,7 +14,7 @@ struct SortEntry {
     /// An encoding that sorts like `precedes`, whatever bytes are appended to it.
     var orderedBytes: Bytes {
         // Adding 0 turns -0 into 0.
-        let bits: UInt64 = (number + 0).bitPattern
+        let bits = (number + 0).bitPattern
         return Self.terminated(text) + Bytes(ordered: number < 0 ? ~bits : bits | 1 << 63) + Self.terminated(element)
     }
 

@@ -28,10 +28,10 @@ struct SortSteps {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows) throws -> Outcome? {
         guard source.kind != .hash, source.kind != .stream else { throw WrongKind() }
         var list = OpenCollection(draft: progress, .list, for: destination, in: &rows)
-        let isFirstPhase: Bool = progress.phase == 1
-        let bytesMax: Int = max(progress.workLeft, 0) * Work.bytesOfUnit
+        let isFirstPhase = progress.phase == 1
+        let bytesMax = max(progress.workLeft, 0) * Work.bytesOfUnit
         let (page, isLast): ([Element], Bool) = try nextPage(&progress, of: list.header, rows)
-        var byteCount: Int = 0
+        var byteCount = 0
         for element in page {
             let result: Effect =
                 try isFirstPhase ? add(element, to: &list, progress, &rows) : push(element, to: &list, &progress, &rows)
@@ -65,7 +65,7 @@ struct SortSteps {
     }
 
     private func drop(_ list: OpenCollection, from rows: inout some Rows) {
-        var draft: Collection = list.header
+        var draft = list.header
         // Include the temporary elements: the count decides whether the elements are deleted immediately.
         draft.count += source.count
         rows.removeElements(of: draft)
@@ -73,7 +73,7 @@ struct SortSteps {
 
     private func nextPage(_ progress: inout WriteProgress, of list: Collection, _ rows: some ReadableRows) throws -> ([Element], Bool) {
         if progress.phase == 1 {
-            let range: ElementRange = source.kind == .list ? ListPositions.all : MemberSubkey.all
+            let range = source.kind == .list ? ListPositions.all : MemberSubkey.all
             return try progress.page(of: range, source, in: rows, work: Work.write + (sort.weightPattern.isEmpty ? 0 : 2 * Work.lookUp))
         }
         var range = ElementRange(under: [Self.tag])
@@ -85,14 +85,14 @@ struct SortSteps {
     private func add(_ found: Element, to list: inout OpenCollection, _ progress: WriteProgress, _ rows: inout some Rows) throws
         -> Effect
     {
-        let element: Bytes = source.kind == .list ? found.value : MemberSubkey.member(found.subkey)
+        let element = source.kind == .list ? found.value : MemberSubkey.member(found.subkey)
         // A sorted set is read in member hash order, so it must be sorted by score even to keep its own order.
         let entry: SortEntry? =
             sort.isUnsorted && source.kind == .sortedSet
             ? SortEntry(element: element, number: Score(bytes: found.value).number) : try sort.entry(of: element, in: rows, context)
         guard let entry else { return .failed(.scoresNotNumbers) }
         guard !isSorted || entry.text.count + element.count <= Self.entryBytesMax else { return .entryTooLong }
-        let subkey: Bytes = [Self.tag] + (isSorted ? entry.orderedBytes : []) + Bytes(ordered: UInt64(progress.count))
+        let subkey = [Self.tag] + (isSorted ? entry.orderedBytes : []) + Bytes(ordered: UInt64(progress.count))
         try list.put(element, at: subkey, insteadOf: nil, in: &rows)
         return .wrote(byteCount: subkey.count + element.count)
     }
@@ -104,7 +104,7 @@ struct SortSteps {
         guard sort.kept(of: Int(clamping: source.count)).contains(progress.count) else { return .wrote(byteCount: 0) }
         let before = Int(clamping: progress.numbers.first ?? 0)
         var results: [Bytes] = []
-        var byteCount: Int = before
+        var byteCount = before
         let fits: Bool = try sort.forEachResult(of: sorted.value, in: rows, context) { result in
             results.append(result ?? [])
             byteCount += BoundedAnswer.byteCount(of: result?.count ?? 0)

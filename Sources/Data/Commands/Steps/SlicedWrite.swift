@@ -49,12 +49,12 @@ extension SlicedWrite {
 
     /// Returns the next slice and charges its work. Returns nil if the whole write fits in this step.
     private func nextSlice(_ progress: inout WriteProgress) -> Self? {
-        let start: Int = progress.count
-        let itemCount: Int = items.count
-        let count: Int = min(itemCount - start, progress.affordable(itemWork * groupCount) * groupCount)
+        let start = progress.count
+        let itemCount = items.count
+        let count = min(itemCount - start, progress.affordable(itemWork * groupCount) * groupCount)
         progress.workLeft -= count * itemWork
         guard count < itemCount else { return nil }
-        var slice: Self = self
+        var slice = self
         slice.items = Array(items[start..<start + count])
         progress.count += count
         return slice
@@ -64,7 +64,7 @@ extension SlicedWrite {
 extension WriteProgress {
     /// Adds the size of `part`, one slice of a list, to the total in `numbers`. Returns whether the list still fits in an answer.
     mutating func answerFits(with part: Outcome, in context: OperationContext) -> Bool {
-        let empty: Int = Outcome.items([]).byteCount
+        let empty = Outcome.items([]).byteCount
         numbers = [(numbers.first ?? UInt64(empty)) + UInt64(part.byteCount - empty)]
         return numbers[0] <= context.answerBytesMax
     }

@@ -12,7 +12,7 @@ package struct TimeShift {
     /// Runs one step, and returns true after the last row. `progress.count` is the id of the last finished row, and `progress.cursor` is
     /// the position within the next one.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
-        let now: UInt64 = rows.time
+        let now = rows.time
         // Expired rows must be shifted too, or they would reappear afterwards.
         rows.forgetTime()
         defer { rows.advance(to: now) }
@@ -39,7 +39,7 @@ package struct TimeShift {
             try rows.put(key, value, expiry: expiry, slot: state.modifiedSlot)
             return true
         }
-        var isDone: Bool = true
+        var isDone = true
         if kind == .hash, !open.header.details.isEmpty { isDone = try shiftFields(of: &open, &progress, on: &rows) }
         if kind == .stream { isDone = try shiftGroups(of: &open, &progress, on: &rows) }
         if isDone, expiry != .never { open.touch() }

@@ -28,7 +28,7 @@ struct GroupClaim: WriteOperation {
         "xclaim", arity: -6, .fastRemoval, keys: .updates, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
         "Gives entries to another consumer."
     ) {
-        let claim: Self = try parse($0)
+        let claim = try parse($0)
         return .write(claim, .tree.naming(group: claim.group, orKeys: [claim.key]))
     }
 
@@ -82,7 +82,7 @@ struct GroupClaim: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var open = try OpenGroup(group, at: key, in: rows) else { return .failed(.noGroup) }
         var claimed: [Outcome] = []
-        var budget: AnswerBudget = context.budget
+        var budget = context.budget
         var reads = SharedReads<StreamID, Outcome>()
         for id in ids {
             guard case .claimed(let entry) = try claim(id, &open, &rows, in: context) else { continue }
@@ -120,7 +120,7 @@ struct GroupClaim: WriteOperation {
             try open.save(in: &rows)
         }
         // In Redis, an entry that `FORCE` makes pending starts with one delivery, before the claim adds its own.
-        let oldCount: UInt64? = old?.count ?? (context.isFourthLevel ? 1 : nil)
+        let oldCount = old?.count ?? (context.isFourthLevel ? 1 : nil)
         let count = deliveryCount.map(UInt64.init(clamping:)) ?? oldCount.map { $0 + (returnsOnlyIDs ? 0 : 1) } ?? 1
         try open.addPending(id, StreamDelivery(time: deliveryTime(at: now), count: count, consumer: consumer), in: &rows)
         try open.changeConsumer(consumer, in: &rows) {
@@ -182,7 +182,7 @@ struct GroupClaimNext: WriteOperation {
         "xautoclaim", arity: -6, .fastRemoval, keys: .deletes, .stream, tips: [.anyOutput], since: "6.2.0", complexity: "O(N)",
         "Gives entries that are idle to another consumer."
     ) {
-        let claim: Self = try parse($0)
+        let claim = try parse($0)
         return .write(claim, .tree.naming(group: claim.group, orKeys: [claim.key]))
     }
 
@@ -227,7 +227,7 @@ struct GroupClaimNext: WriteOperation {
         let range = StreamSubkey.pending(of: group, from: first)
         var pending = try rows.elements(in: range, of: open.stream.header, limit: examinedMax + 1)[...]
         var claimed: [Outcome] = []
-        var budget: AnswerBudget = context.budget
+        var budget = context.budget
         var removed: [Bytes?] = []
         while claimed.count + removed.count < countMax, pending.startIndex < examinedMax, let id = pending.popFirst()?.streamID {
             switch try claim.claim(id, &open, &rows, in: context) {

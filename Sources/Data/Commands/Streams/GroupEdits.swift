@@ -25,7 +25,7 @@ struct GroupSetID: WriteOperation {
     static let commands: [DataCommand] = [
         .xgroup("create", arity: -5, .insert, "Creates a group.") { .write(try parse($0, createsGroup: true), .ok) },
         .xgroup("setid", arity: -5, .update, "Sets the last ID that a group has had.") {
-            let change: GroupSetID = try parse($0, createsGroup: false)
+            let change = try parse($0, createsGroup: false)
             return .write(change, .ok.naming(group: change.group, of: change.key))
         },
     ]

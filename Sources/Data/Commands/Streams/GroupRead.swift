@@ -51,7 +51,7 @@ package struct GroupRead: WriteOperation {
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         for key in keys where try OpenGroup(group, at: key, in: rows) == nil { return .failed(.noGroup) }
         var answer: [Outcome] = []
-        var budget: AnswerBudget = context.budget
+        var budget = context.budget
         for (index, (key, id)) in zip(keys, ids).enumerated() {
             guard var open = try OpenGroup(group, at: key, in: rows) else { continue }
             let entries = id == .last ? try deliverNew(&open, &rows, in: context) : try deliverPending(after: id, &open, &rows, budget)
@@ -66,8 +66,8 @@ package struct GroupRead: WriteOperation {
     /// `progress.count` is the size of all entries. `progress.numbers` holds the number of those answers, and the last entry's ID.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard progress.phase > 0 else {
-            let isShort: Bool = count.map { $0 <= progress.affordable(OpenGroup.pendingWork * keys.count) } ?? false
-            let isWhole: Bool = isShort || keys.count > 1 && readsPending
+            let isShort = count.map { $0 <= progress.affordable(OpenGroup.pendingWork * keys.count) } ?? false
+            let isWhole = isShort || keys.count > 1 && readsPending
             return try isWhole ? apply(to: &rows, in: context) : applyIfShort(&progress, to: &rows, in: context)
         }
         if progress.numbers.isEmpty {
@@ -82,16 +82,16 @@ package struct GroupRead: WriteOperation {
 
     private func deliverPage(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         progress.workLeft -= OpenGroup.pendingWork
-        let index: Int = progress.phase - 1
+        let index = progress.phase - 1
         let start = Int(clamping: progress.numbers[0])
         guard var open = try OpenGroup(group, at: keys[index], in: rows) else { return .failed(.noGroup) }
-        let after: StreamID = readsPending ? StreamID(progress.numbers[1], progress.numbers[2]) : open.state.last
-        let wanted: Int64 = (count ?? .max) - Int64(progress.outcomes.count - start)
-        let page: Page = try page(after: after, atMost: wanted, of: open.stream.header, &progress, rows, in: context)
+        let after = readsPending ? StreamID(progress.numbers[1], progress.numbers[2]) : open.state.last
+        let wanted = (count ?? .max) - Int64(progress.outcomes.count - start)
+        let page = try page(after: after, atMost: wanted, of: open.stream.header, &progress, rows, in: context)
         // Even the first entry exceeds the limit, so apply the write without steps.
         if page.isAnswerFull, progress.count == 0 { return try apply(to: &rows, in: context) }
         if page.count > 0 || !page.isAnswerFull {
-            var slice: GroupRead = self
+            var slice = self
             slice.count = max(page.count, 1)
             progress.outcomes +=
                 try readsPending
@@ -121,11 +121,11 @@ package struct GroupRead: WriteOperation {
         in context: OperationContext
     ) throws -> Page {
         var page = Page(last: id)
-        var byteCount: Int = progress.count
+        var byteCount = progress.count
         guard let first: StreamID = id.next else { return page }
-        let range: ElementRange = readsPending ? StreamSubkey.pending(of: group, consumer, from: first) : StreamSubkey.entries(first, .last)
-        let isPending: Bool = readsPending
-        let bytesMax: Int = min(Outcome.bytesMax, context.answerBytesMax)
+        let range = readsPending ? StreamSubkey.pending(of: group, consumer, from: first) : StreamSubkey.entries(first, .last)
+        let isPending = readsPending
+        let bytesMax = min(Outcome.bytesMax, context.answerBytesMax)
         let isLast: Bool = try progress.scan(range, of: stream, in: rows, work: OpenGroup.pendingWork) { element in
             let size: Int =
                 try isPending
@@ -194,14 +194,14 @@ package struct GroupRead: WriteOperation {
     private func deliverPending(after id: StreamID, _ open: inout OpenGroup, _ rows: inout some Rows, _ budget: AnswerBudget) throws
         -> [Outcome]
     {
-        var budget: AnswerBudget = budget
+        var budget = budget
         var pending: [(id: StreamID, entry: Element?)] = []
         if let first = id.next, count != 0 {
             let stream = open.stream.header
             let range = StreamSubkey.pending(of: group, consumer, from: first)
             let ids = try rows.allElements(in: range, of: stream, limit: Int(clamping: count ?? .max)).map(\.streamID)
             pending = try ids.map { id in
-                let entry: Element? = try rows.entry(id, of: stream)
+                let entry = try rows.entry(id, of: stream)
                 try budget.spend(entry?.value.count ?? 0)
                 return (id, entry)
             }
@@ -225,7 +225,7 @@ package struct GroupRead: WriteOperation {
 
     package var redisCommand: CommandText {
         let options: CommandText = "\(option: "COUNT", count) \("NOACK", if: skipsAcknowledgement)"
-        let starts: [Bytes] = ids.map { $0 == StreamID.last ? Bytes(">".utf8) : $0.text }
+        let starts = ids.map { $0 == StreamID.last ? Bytes(">".utf8) : $0.text }
         return "XREADGROUP GROUP \(group) \(consumer) \(options) STREAMS \(keys: keys) \(starts)"
     }
 }
@@ -281,7 +281,7 @@ struct GroupPending: ReadOperation {
         "xpending", arity: -3, [.readonly], keys: .reads, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
         "Returns what consumers still have to deal with."
     ) {
-        let pending: GroupPending = try parse($0)
+        let pending = try parse($0)
         return .read(pending, .tree.naming(group: pending.group, orKeys: [pending.key]))
     }
 
@@ -319,7 +319,7 @@ struct GroupPending: ReadOperation {
         guard let count else { return try summary(of: state, in: stream, rows, context.rules) }
         guard count > 0 else { return .items([]) }
         var found: [Outcome] = []
-        var budget: AnswerBudget = context.budget
+        var budget = context.budget
         try rows.forEachPending(of: group, consumer, from: first, to: last, in: stream) { id, delivery in
             let idle = context.now.reduced(by: delivery.time)
             guard idle >= idleMin else { return true }

@@ -28,12 +28,12 @@ struct StreamDelete: SteppedWrite {
 
     /// `<XDELEX key | XACKDEL key group> [KEEPREF | DELREF | ACKED] IDS count id …`
     private static func parse(_ request: CommandRequest, group: Bytes?) throws -> StreamDelete {
-        var options: CommandOptions = request.options(from: group == nil ? 2 : 3)
+        var options = request.options(from: group == nil ? 2 : 3)
         var policy: StreamReferences.Policy?
         var indexes: [Int] = []
         while options.hasMore {
             if options.take("IDS", operands: 1) {
-                let count: Int64 = try request.integer(options.next(), from: 1, else: "ERR Number of IDs must be a positive integer")
+                let count = try request.integer(options.next(), from: 1, else: "ERR Number of IDs must be a positive integer")
                 guard count <= options.remainingCount else {
                     throw RequestError("ERR The `numids` parameter must match the number of arguments")
                 }
@@ -62,7 +62,7 @@ struct StreamDelete: SteppedWrite {
             return .integers(ids.map { _ in Effect.notFound.rawValue })
         }
         let references = try StreamReferences(policy, of: stream.header, in: rows)
-        let work: Int = Work.lookUp + Work.write + references.work + (group == nil ? 0 : OpenGroup.pendingWork)
+        let work = Work.lookUp + Work.write + references.work + (group == nil ? 0 : OpenGroup.pendingWork)
         for id in ids.dropFirst(progress.numbers.count).prefix(progress.affordable(work)) {
             progress.numbers.append(UInt64(bitPattern: try remove(id, from: &stream, references, in: &rows).rawValue))
             progress.workLeft -= work

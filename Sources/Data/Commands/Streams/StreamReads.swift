@@ -71,7 +71,7 @@ package struct StreamRead: ReadOperation {
 
     package func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         var answer: [Outcome] = []
-        var budget: AnswerBudget = context.budget
+        var budget = context.budget
         for (index, (key, id)) in zip(keys, ids).enumerated() {
             guard let stream = try rows.collection(of: key, .stream) else { continue }
             let isLastEntry = id == .lastEntry

@@ -24,7 +24,7 @@ struct StreamReferences {
     let pendingCount: UInt64
 
     init(_ policy: Policy, of stream: Collection, in rows: some ReadableRows) throws {
-        let all: [(name: Bytes, state: StreamGroup)] = try policy == .keep ? [] : rows.groups(of: stream)
+        let all = try policy == .keep ? [] : rows.groups(of: stream)
         self.policy = policy
         groups = all.filter { $0.state.pendingCount > 0 }.map(\.name)
         pendingCount = all.map(\.state.pendingCount).max() ?? 0

@@ -48,7 +48,7 @@ enum StreamSubkey {
 
     /// The range of a group's consumers. Earlier releases skip names that begin with nine 0xFF bytes, so their log entries must too.
     static func consumers(of group: Bytes, _ rules: EntryRules) -> ElementRange {
-        let prefix: Bytes = consumer([], of: group)
+        let prefix = consumer([], of: group)
         return rules >= .fifth ? ElementRange(under: prefix) : ElementRange(from: prefix, to: prefix + Bytes(repeating: 0xFF, count: 9))
     }
 
@@ -193,7 +193,7 @@ extension ReadableRows {
 
     /// Returns the names and values in a range whose subkeys consist of its lower bound followed by a name.
     private func named(in range: ElementRange, of stream: Collection, _ budget: AnswerBudget) throws -> [(name: Bytes, value: Bytes)] {
-        var budget: AnswerBudget = budget
+        var budget = budget
         var found: [(name: Bytes, value: Bytes)] = []
         try forEachElement(in: range, of: stream) {
             try budget.spend($0.subkey.count - range.lower.count)
@@ -205,9 +205,9 @@ extension ReadableRows {
 
     /// How many entries the group has not read yet. Nil if that is unknown.
     func lag(of group: StreamGroup, in stream: Collection) throws -> UInt64? {
-        let state: StreamState = stream.streamState
+        let state = stream.streamState
         // `readCount` is misleading if an unread entry was deleted, since that entry would count as lag.
-        let isCountExact: Bool = stream.count == 0 || state.removed == .zero || state.removed < group.last
+        let isCountExact = stream.count == 0 || state.removed == .zero || state.removed < group.last
         return try ((isCountExact ? group.readCount : nil) ?? addedCount(upTo: group.last, in: stream)).map(state.addedCount.reduced(by:))
     }
 

@@ -11,7 +11,7 @@ struct StreamTrim: SteppedWrite {
         "Removes the oldest entries."
     ) {
         var options = $0.options(from: 2)
-        let policy: StreamReferences.Policy? = options.take(StreamReferences.Policy.names)
+        let policy = options.take(StreamReferences.Policy.names)
         guard var trimming = try StreamTrimming(parsing: &options) else { throw RequestError.syntax }
         trimming.follow(policy ?? options.take(StreamReferences.Policy.names))
         try trimming.takeLimit(from: &options)
@@ -113,13 +113,13 @@ struct StreamTrimming: Equatable {
         _ stream: inout OpenCollection, upTo countMax: Int, in range: ElementRange, hasAdded: Bool, _ progress: inout WriteProgress,
         _ rows: inout some Rows
     ) throws -> Bool {
-        let header: Collection = stream.header
+        let header = stream.header
         let references = try StreamReferences(policy, of: header, in: rows)
-        let passesOver: Bool = !hasAdded || header.streamState.addedCount.isMultiple(of: passInterval(references))
+        let passesOver = !hasAdded || header.streamState.addedCount.isMultiple(of: passInterval(references))
         var oldest: [(id: StreamID, entry: ElementRemoval)] = []
         let isLast: Bool = try progress.scan(range, of: header, in: rows, work: Work.write + references.work) { entry in
-            let id: StreamID = entry.streamID
-            let isRemoved: Bool = try references.allowsRemoval(of: id, from: header, in: rows)
+            let id = entry.streamID
+            let isRemoved = try references.allowsRemoval(of: id, from: header, in: rows)
             if isRemoved { oldest.append((id, ElementRemoval(entry))) }
             return (isRemoved || passesOver) && oldest.count < countMax && id < references.lastRemovable
         }
@@ -149,7 +149,7 @@ struct StreamTrimming: Equatable {
     var words: CommandText { "\(ruleWords) \(policy.words)" }
 
     private var ruleWords: CommandText {
-        let isApproximate: Bool = isInBlocks || limit != 0
+        let isApproximate = isInBlocks || limit != 0
         switch rule {
         case .keepAll: return ""
         case .length(let length): return isApproximate ? "MAXLEN ~ \(length) LIMIT \(limit)" : "MAXLEN \(length)"

@@ -7,7 +7,7 @@ extension ReadableRows {
         -> WholeStream?
     {
         var entries: [WholeStream.Entry] = []
-        var byteCount: Int = 0
+        var byteCount = 0
         try forEachElement(in: StreamSubkey.entries, of: stream) {
             entries.append(WholeStream.Entry(id: $0.streamID, fields: StreamFields.fields($0.value)))
             byteCount += $0.streamEntryByteCount
@@ -26,7 +26,7 @@ extension ReadableRows {
         let state = stream.streamState
         var whole = WholeStream(last: state.last, removed: state.removed, addedCount: state.addedCount)
         var byteCount = 0
-        var budget: AnswerBudget = budget
+        var budget = budget
         whole.groups = try groups(of: stream, budget: budget).map { name, group in
             let consumers = try consumers(of: name, in: stream, rules, budget: budget).map { consumer, state in
                 var pending: [WholeStream.Delivery] = []

@@ -52,7 +52,7 @@ package struct SetString: WriteOperation {
     /// A copy of this write with the feature level 3 behavior of `KEEPTTL`. Nil without `KEEPTTL`.
     package var keepingAnyTTL: SetString? {
         guard timeToLive == .unchanged else { return nil }
-        var set: SetString = self
+        var set = self
         set.options.keepsAnyTTL = true
         return set
     }
@@ -142,9 +142,9 @@ package struct SetString: WriteOperation {
     }
 
     package func decodedRest(from reader: inout ByteReader, key: Key) throws(CodingError) -> AnyWrite {
-        var plain: ByteReader = reader
+        var plain = reader
         guard box == nil, try plain.read(UInt8.self) == 0 else { return try decoded(from: &reader, firstKey: key).erased }
-        var set: SetString = self
+        var set = self
         set.key = key
         set.value = try plain.readCounted()
         reader = plain

@@ -47,7 +47,7 @@ struct SetStringsWithTTL: WriteOperation {
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        let holds: Bool = try conditionHolds(in: rows)
+        let holds = try conditionHolds(in: rows)
         for pair in pairs where holds { _ = try set(pair).apply(to: &rows, in: context) }
         return .set(isApplied: holds, previous: nil)
     }

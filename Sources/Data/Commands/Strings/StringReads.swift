@@ -18,7 +18,7 @@ package struct GetStrings: ReadOperation, SplitsByShard {
     package mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .read) }
 
     package func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        var budget: AnswerBudget = context.budget
+        var budget = context.budget
         var reads = SharedReads<Key, Bytes>()
         return .values(
             try keys.map { key in
@@ -118,7 +118,7 @@ struct CompareStrings: ReadOperation {
         let key = try request.key(1)
         let other = try request.key(2)
         let wanted: Wanted = isMatches ? .matches : isLength ? .length : .text
-        let form: ReplyForm = isMatches ? matches(withLengths) : isLength ? .integer : .valueOrEmpty
+        let form = isMatches ? matches(withLengths) : isLength ? .integer : .valueOrEmpty
         return .read(
             Self(key: key, other: other, wanted: wanted, lengthMin: isMatches ? lengthMin : 0),
             form.explaining(.wrongKind, as: "ERR The specified keys must contain string values"))

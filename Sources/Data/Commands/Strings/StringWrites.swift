@@ -95,7 +95,7 @@ package struct Append: WriteOperation {
     }
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        var result: StringValue = try rows.string(of: key, reading: 0) ?? .empty
+        var result = try rows.string(of: key, reading: 0) ?? .empty
         guard result.count + value.count <= min(context.valueBytesMax, Int(resultBytesMax)) else { return .failed(.valueTooLarge) }
         result.write(value, at: result.count)
         try rows.put(key, result, expiry: .unchanged, slot: context.slot)
@@ -141,7 +141,7 @@ struct SetRange: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         let end = Int(offset) + part.count
         guard end <= context.valueBytesMax else { return .failed(.valueTooLarge) }
-        var value: StringValue = try rows.string(of: key, reading: part.count) ?? .empty
+        var value = try rows.string(of: key, reading: part.count) ?? .empty
         value.write(part, at: Int(offset))
         try rows.put(key, value, expiry: .unchanged, slot: context.slot)
         return .integer(Int64(value.count))

@@ -95,8 +95,8 @@ struct CompareAndSet: WriteOperation {
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        let previous: Bytes? = try rows.value(of: key)
-        let holds: Bool = comparison.holds(for: previous)
+        let previous = try rows.value(of: key)
+        let holds = comparison.holds(for: previous)
         if holds { _ = try plain.apply(to: &rows, in: context) }
         return .set(isApplied: holds, previous: returnsPrevious ? previous : nil)
     }
@@ -121,11 +121,11 @@ struct CompareAndDelete: WriteOperation {
 
     /// `DELEX key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> ParsedCommand {
-        let key: Key = try request.key(1)
+        let key = try request.key(1)
         if request.count == 2 { return .write(DeleteKeys(keys: [key]), .integer) }
         guard request.count == 4 else { throw .wrongArity(request.name) }
         if request.isWord(2, "IFEQ") { return .write(DeleteIfEqual(key: key, expected: request.bytes(3)), form) }
-        var options: CommandOptions = request.options(from: 2)
+        var options = request.options(from: 2)
         guard let comparison = try ValueComparison(parsing: &options) else {
             throw RequestError("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")
         }

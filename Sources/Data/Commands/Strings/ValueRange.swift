@@ -16,7 +16,7 @@ struct ValueRange: Hashable, Sendable {
 
     /// The maximum number of bytes that the range covers, whatever the value's length.
     var byteCountMax: Int {
-        let last: Int64 = through ?? -1
+        let last = through ?? -1
         guard (from < 0) == (last < 0) else { return .max }
         return Int(Int32(clamping: max(last - from, 0) / (isInBits ? 8 : 1))) + 2
     }
@@ -47,7 +47,7 @@ extension ValueRange {
     /// The encoding: flags as u8 (1 in bits, 2 has an end), the first position, and the last one if the range has an end.
     mutating func operands(_ coder: inout OperandCoder) {
         var flags: UInt8 = (isInBits ? 1 : 0) | (through == nil ? 0 : 2)
-        var last: Int64 = through ?? 0
+        var last = through ?? 0
         coder.number(&flags)
         coder.require(flags < 4, "the flags of a range")
         coder.number(&from)

@@ -55,7 +55,7 @@ struct CommandRun {
         else { return false }
         if Interpreter.hasShortAnswers(batch, within: command.answerBytesMax.map(Int.init) ?? .max) { return true }
         // Only a dry run shows whether the popped elements fit into the answer.
-        var trial: Interpreter = copy interpreter
+        var trial = copy interpreter
         trial.followRules(of: command)
         do { return try trial.stage(batch, slot: slot, over: rows, limit: WorkLimit(workLeft)).1 != nil } catch is TooMuchWork {
             return false
@@ -129,13 +129,13 @@ struct CommandRun {
         guard write.mayAnswerManyElements else { return try proceed(write, &interpreter, on: &rows) }
         if command.rules >= .seventh, write.operation.hasSameEffectInSteps {
             // The stepwise path estimates the answer's size differently. If it finds the answer too large, it has removed nothing.
-            let outcome: Outcome? = try proceed(write, &interpreter, on: &rows)
+            let outcome = try proceed(write, &interpreter, on: &rows)
             if outcome != .failed(.answersTooLarge) {
                 workLeft -= outcome?.byteCount ?? 0
                 return outcome
             }
         }
-        let outcome: Outcome = try interpreter.perform(write, slot: slot, on: &rows)
+        let outcome = try interpreter.perform(write, slot: slot, on: &rows)
         // The work was not counted, so estimate it from the size of the answer.
         workLeft -= 16 * Work.write + (command.rules >= .seventh ? outcome.byteCount : 0)
         try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)

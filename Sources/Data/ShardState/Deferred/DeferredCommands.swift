@@ -75,7 +75,7 @@ package struct DeferredCommands: Sendable {
 
     /// Calls `unlockFlush` on each running command. Returns whether any flush held a lock.
     mutating func unlockFlushes(lastID: UInt64) -> Bool {
-        var hasUnlocked: Bool = false
+        var hasUnlocked = false
         for index in running.indices where running[index].unlockFlush(lastID: lastID) { hasUnlocked = true }
         if hasUnlocked { mayRelease = true }
         return hasUnlocked
@@ -318,7 +318,7 @@ package struct DeferredCommands: Sendable {
     /// entries.
     mutating func cancel(_ ids: Set<CommandID>) -> [DeferredCommand] {
         var cancelled: [DeferredCommand] = []
-        var behindRunning: ReadWriteSet = running.reduce(into: ReadWriteSet()) { $0.formUnion($1.readWriteSet) }
+        var behindRunning = running.reduce(into: ReadWriteSet()) { $0.formUnion($1.readWriteSet) }
         let formerLockWaiters = lockWaiters
         for var command in takeWaiting() {
             let makesProgress = command.command.isOrdered && !formerLockWaiters.contains(command.command.id)

@@ -95,7 +95,7 @@ package struct ReadWriteSet: Hashable, Sendable {
         var rest = ReadWriteSet()
         for key in reads where !held.uses(key) { rest.read(key) }
         for key in writes where !held.writes(key) { rest.write(key) }
-        let own: Databases = held.wholeDatabases
+        let own = held.wholeDatabases
         rest.wholeDatabases = Databases(
             read: wholeDatabases.read & ~(own.read | own.written), written: wholeDatabases.written & ~own.written)
         return rest

@@ -46,7 +46,7 @@ package struct KeptOutcomes: Sendable {
 
     private func indexOfOvertaken(_ sequence: UInt64) -> Int? {
         guard !overtaken.isEmpty else { return nil }
-        let index: Int = overtaken.partitioningIndex { $0.sequence >= sequence }
+        let index = overtaken.partitioningIndex { $0.sequence >= sequence }
         return index < overtaken.count && overtaken[index].sequence == sequence ? index : nil
     }
 
@@ -74,7 +74,7 @@ package struct KeptOutcomes: Sendable {
     /// Forgets all outcomes below `sequence`. `base` never moves back.
     package mutating func forget(below sequence: UInt64) {
         if !overtaken.isEmpty, overtaken[0].sequence < sequence {
-            let count: Int = overtaken.partitioningIndex { $0.sequence >= sequence }
+            let count = overtaken.partitioningIndex { $0.sequence >= sequence }
             for case let outcome? in overtaken[..<count].map(\.outcome) { byteCount -= outcome.byteCount }
             overtaken.removeFirst(count)
         }

@@ -43,7 +43,7 @@ package struct Session: Hashable, Sendable {
         if let outcome = kept[sequence] { return outcome }
         if kept.awaits(previous) { return .failed(.outOfOrder) }
         // Always accept the lowest unanswered command. Later ones may have overtaken it, and their outcomes are kept until it is answered.
-        let isTooFarAhead: Bool = sequence > kept.base && sequence - kept.base >= UInt64(Sessions.outcomesMax)
+        let isTooFarAhead = sequence > kept.base && sequence - kept.base >= UInt64(Sessions.outcomesMax)
         if isTooFarAhead || kept.byteCount >= Sessions.outcomeBytesMax && sequence > kept.lowestUnanswered {
             return .failed(.sessionFull)
         }

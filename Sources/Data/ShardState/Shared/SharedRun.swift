@@ -47,8 +47,8 @@ struct SharedRun {
                 continue
             }
             if rows.isTraced { try report(.willWrite(.write(write), slot: slot, position: index), &rows) }
-            let outcome: Outcome = try interpreter.perform(write, slot: slot, on: &rows)
-            let isRefused: Bool = outcome.isRefusal
+            let outcome = try interpreter.perform(write, slot: slot, on: &rows)
+            let isRefused = outcome.isRefusal
             progress.outcomes[index] = outcome
             workLeft -= 2 * Work.lookUp + Work.write
             // A later write may delete the key again.

@@ -7,8 +7,8 @@ extension KeyTransfers {
     /// Applies `command` to the transfers and to `rows`. `StateMachine` applies a `.libraries` command of the current attempt itself, so
     /// only an outdated one arrives here.
     mutating func perform(_ command: TransferCommand, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
-        let link: KeyTransfer.Link = command.link
-        let step: TransferCommand = command.step
+        let link = command.link
+        let step = command.step
         switch step {
         case .claim(let keys, let isAwaited):
             // A split empties the shard that awaits its keys, so a shard that has rows must not start awaiting keys.
@@ -53,8 +53,8 @@ extension KeyTransfers {
         case .absentKeys(let attempt, _): return isCopying(attempt) ? .done : .failed(.transferOutdated)
         case .put(let attempt, let parts, let ignoresExpiry):
             guard isCopying(attempt, link) else { return .failed(.transferOutdated) }
-            let time: UInt64 = rows.time
-            let sizes: [UInt64]? = link == .first ? nil : Copy.sizes(of: rows)
+            let time = rows.time
+            let sizes = link == .first ? nil : Copy.sizes(of: rows)
             if ignoresExpiry { rows.forgetTime() }
             defer { rows.advance(to: time) }
             for part in parts { guard try Self.put(part, slot: slot, on: &rows) else { return .failed(.transferOutdated) } }
@@ -75,8 +75,8 @@ extension KeyTransfers {
     }
 
     private mutating func begin(_ link: KeyTransfer.Link, _ keys: KeyBounds, slot: UInt64) -> Outcome {
-        let existing: KeyTransfer? = self[link]
-        let stage: KeyTransfer.Stage = existing?.stage ?? .copying
+        let existing = self[link]
+        let stage = existing?.stage ?? .copying
         // A shard may give away only keys that it has received. To merge into another shard, it must know its own range.
         let knowsKeys: Bool = if case .mergeInto = link { incoming != nil } else { true }
         guard stage != .copying || knowsKeys && hasReceived(keys) else { return .failed(.keysElsewhere) }
@@ -106,12 +106,12 @@ extension KeyTransfers {
     private mutating func prepare(merge link: KeyTransfer.Link, _ attempt: UInt64, _ keys: KeyBounds, keepsSizes: Bool, _ rows: some Rows)
         throws -> Outcome
     {
-        let existing: KeyTransfer? = self[link]
+        let existing = self[link]
         if existing?.hasArrived == true { return .integer(1) }
         guard attempt > existing?.attempt ?? 0 else { return .failed(.transferOutdated) }
         // Refuse while a split could still empty this shard. The merged range must also be adjacent, since a command with a pattern names
         // only the two ends of its range.
-        let lowest: [UInt8]? = all.filter(\.hasArrived).map(\.keys.lower).min { $0.precedes($1) }
+        let lowest = all.filter(\.hasArrived).map(\.keys.lower).min { $0.precedes($1) }
         guard incoming?.hasArrived == true, keys.upper == lowest else { return .failed(.keysElsewhere) }
         var copy = Copy()
         if keepsSizes, let earlier = existing?.copy, earlier.isComplete {

@@ -131,7 +131,7 @@ package struct KeyTransfers: Hashable, Sendable {
     /// The version of a key for `WATCH`. It adds the slots of the key's previous shard, so that no two changes get the same version
     /// although each shard numbers its own slots. A transferred row stores its version from the source shard, negated.
     func modifiedSlot(of key: [UInt8], _ state: KeyState) -> UInt64 {
-        let slot: UInt64 = state.modifiedSlot
+        let slot = state.modifiedSlot
         return Int64(bitPattern: slot) < 0 ? 0 &- slot : slot &+ ((arrival(of: key) ?? incoming)?.slotsBefore ?? 0)
     }
 

@@ -25,10 +25,10 @@ package struct ElementPage: Hashable, Sendable {
 
     func answer(from rows: some ReadableRows) throws -> Outcome {
         var found: [Bytes] = []
-        var rest: ElementRange = range
-        var byteCount: Int = 0
+        var rest = range
+        var byteCount = 0
         while true {
-            let batch: [Element] = try rows.elements(in: rest, of: collection, limit: min(1 + found.count, Self.batchMax))
+            let batch = try rows.elements(in: rest, of: collection, limit: min(1 + found.count, Self.batchMax))
             guard let last = batch.last else { return .items([.values(found), .integer(1)]) }
             for element in batch {
                 byteCount += element.subkey.count + element.value.count
@@ -55,7 +55,7 @@ extension ElementPage {
         let collection: UInt64 = try reader.read()
         let count: UInt16 = try reader.read()
         let flag: UInt8 = try reader.read()
-        let ends: [Bytes] = try reader.readList()
+        let ends = try reader.readList()
         guard flag < 2, ends.count == 2 else { throw .malformed("a page of elements") }
         self.init(collection: collection, range: ElementRange(from: ends[0], to: ends[1], isReversed: flag == 1), countMax: Int(count))
     }

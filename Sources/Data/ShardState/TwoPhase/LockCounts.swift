@@ -30,7 +30,7 @@ struct LockCounts: Sendable {
     private mutating func count(_ readWriteSet: ReadWriteSet, by change: Int) {
         func count(_ keys: KeySet, in counts: inout [Key: Int]) {
             for key in keys {
-                let count: Int = (counts[key] ?? 0) + change
+                let count = (counts[key] ?? 0) + change
                 invariant(count >= 0, "a lock is released once")
                 counts[key] = count == 0 ? nil : count
             }

@@ -34,7 +34,7 @@ package struct PartRead: Hashable, Sendable {
     package init() {}
 
     var readWriteSet: ReadWriteSet {
-        var readWriteSet: ReadWriteSet = ranges.isEmpty ? ReadWriteSet(.query(.transaction(transaction))) : .allKeys(isExclusive: false)
+        var readWriteSet = ranges.isEmpty ? ReadWriteSet(.query(.transaction(transaction))) : .allKeys(isExclusive: false)
         for key in keys { readWriteSet.read(key) }
         return readWriteSet
     }
@@ -43,16 +43,16 @@ package struct PartRead: Hashable, Sendable {
     private static let smallCollection: (elements: Int, bytes: Int) = (128, 32 << 10)
 
     func answer(from rows: some ReadableRows, at time: UInt64, _ interpreter: Interpreter) throws -> Outcome {
-        let transfers: KeyTransfers = interpreter.transfers
+        let transfers = interpreter.transfers
         guard transfers.serves(ranges), transfers.servesAll || keys.allSatisfy(transfers.serves) else { return .failed(.keysElsewhere) }
         if transaction.commands.contains(where: \.countsKeys), !transfers.knowsSizes { return .failed(.keysElsewhere) }
-        let own: Outcome = try interpreter.answer(.transaction(transaction), from: rows, at: time)
+        let own = try interpreter.answer(.transaction(transaction), from: rows, at: time)
         guard case .transaction(let outcomes?) = own else { return own }
-        let now: UInt64 = max(time, rows.time)
+        let now = max(time, rows.time)
         if interpreter.wasClockReset, let since, since.time > now { return .failed(.conflict) }
         let moment: Outcome = .integers([Int64(bitPattern: now), Int64(bitPattern: rows.largestID)])
         var found: [Outcome] = []
-        var byteCount: Int = 0
+        var byteCount = 0
         for key in keys where wantsRows {
             // The coordinator then retries with fewer keys.
             guard byteCount <= Outcome.transactionBytesMax else { return .failed(.answersTooLarge) }
@@ -60,18 +60,18 @@ package struct PartRead: Hashable, Sendable {
             byteCount += found[found.count - 1].byteCount
         }
         // Skip the pages if the answer is already long, so that it still fits into a message.
-        let ahead: [Outcome] = try pages.map { own.byteCount > ElementPage.bytesMax ? .done : try $0.answer(from: rows) }
+        let ahead = try pages.map { own.byteCount > ElementPage.bytesMax ? .done : try $0.answer(from: rows) }
         return .transaction([moment, .integers(try stamps(in: rows, at: now)), .items(found)] + outcomes + ahead)
     }
 
     /// Returns each key's version stamp, or nil for a key that may have changed without a trace in its row.
     private func stamps(in rows: some ReadableRows, at time: UInt64) throws -> [Int64?] {
-        let states: [KeyState?] = try keys.map(rows.state)
-        let absent: [Key] = zip(keys, states).filter { $0.1 == nil }.map(\.0)
-        let wasAnyMade: Bool = !absent.isEmpty && since.map { rows.mayHaveMade(absent, after: $0.largestID) } ?? false
+        let states = try keys.map(rows.state)
+        let absent = zip(keys, states).filter { $0.1 == nil }.map(\.0)
+        let wasAnyMade = !absent.isEmpty && since.map { rows.mayHaveMade(absent, after: $0.largestID) } ?? false
         return try zip(keys, states).map { key, state in
             guard let state else { return wasAnyMade ? nil : 0 }
-            let version: UInt64 = Checksum.combine(state.modifiedSlot, state.expiresAt ?? 0)
+            let version = Checksum.combine(state.modifiedSlot, state.expiresAt ?? 0)
             guard state.kind != nil, let collection = try rows.collection(of: key) else { return Int64(bitPattern: version | 1) }
             // A field expires in this interval. A first read must wait until the log's time has passed its expiry.
             if collection.kind == .hash, !collection.details.isEmpty, case let start = min(since?.time ?? .max, rows.time), start < time,
@@ -91,9 +91,9 @@ package struct PartRead: Hashable, Sendable {
         guard collection.count <= Self.smallCollection.elements else { return withoutElements }
         var found: [Bytes] = []
         var range: ElementRange = .all
-        var byteCount: Int = 0
+        var byteCount = 0
         while byteCount <= Self.smallCollection.bytes, found.count <= 6 * Self.smallCollection.elements {
-            let page: [Element] = try rows.elements(in: range, of: collection.id, limit: 1 + found.count)
+            let page = try rows.elements(in: range, of: collection.id, limit: 1 + found.count)
             guard let last = page.last else { return .values(collection.order.map { found + [$0] } ?? found) }
             found += page.flatMap { [$0.subkey, $0.value] }
             (range, byteCount) = (range.following(last.subkey), page.reduce(byteCount) { $0 + $1.subkey.count + $1.value.count })
@@ -114,7 +114,7 @@ package struct PartAnswer: Sendable {
 
     /// Decodes the answer. Returns nil if the shard refused the read.
     package init?(_ outcome: Outcome, to read: PartRead) {
-        let end: Int = 3 + read.transaction.commands.count
+        let end = 3 + read.transaction.commands.count
         guard case .transaction(let all?) = outcome, all.count == end + read.pages.count, case .integers(let numbers) = all[0],
             numbers.count == 2, case .integers(let stamps) = all[1], stamps.count == read.keys.count, case .items(let items) = all[2]
         else { return nil }

@@ -31,9 +31,9 @@ struct Participant {
         _ id: TransactionID, mayWait: Bool, _ deferred: inout DeferredCommands, _ interpreter: Interpreter, _ rows: some Rows
     ) throws -> Outcome {
         // Commands that wait for this transaction's own locks do not block it. They keep waiting.
-        let readWriteSet: ReadWriteSet = step.readWriteSet
-        let held: ReadWriteSet? = deferred.parts.unlock(id)
-        let needed: ReadWriteSet = held.map(readWriteSet.subtracting) ?? readWriteSet
+        let readWriteSet = step.readWriteSet
+        let held = deferred.parts.unlock(id)
+        let needed = held.map(readWriteSet.subtracting) ?? readWriteSet
         let isBlocked = held.map { deferred.overlap(needed, holding: $0) } ?? deferred.overlap(needed)
         guard serves(interpreter), id.number > deferred.parts.floor, isBlocked else {
             return try acquire(readWriteSet, in: &deferred.parts, interpreter, rows).outcome
@@ -70,18 +70,18 @@ struct Participant {
         _ request: PrepareRequest, _ readWriteSet: ReadWriteSet, in parts: inout TransactionParts, _ interpreter: Interpreter,
         _ rows: some Rows
     ) throws -> Vote {
-        let vote: Vote = try interpreter.vote(on: request.transaction, of: command, slot: slot, over: rows)
+        let vote = try interpreter.vote(on: request.transaction, of: command, slot: slot, over: rows)
         guard case .prepared(_, let outcomes) = vote else { return vote }
         // Lock read keys that may expire exclusively. Otherwise a reader could see one expired, and then miss the transaction's writes in
         // another shard.
-        var locks: ReadWriteSet = readWriteSet
+        var locks = readWriteSet
         // Sort for repeatable simulations: the order of reads decides what the table's cache keeps.
         for key in readWriteSet.reads.sorted(by: { $0.lexicographicallyPrecedes($1) }) where try Self.mayExpire(key, in: rows) {
             locks.write(key)
         }
-        let participants: [PreparedSlot] = request.participants.map { PreparedSlot(shard: $0, slot: 0) }
-        let whole: Transaction = request.transaction
-        let kept: [Int] = whole.commands.indices.filter { outcomes == nil || whole.commands[$0].write != nil }
+        let participants = request.participants.map { PreparedSlot(shard: $0, slot: 0) }
+        let whole = request.transaction
+        let kept = whole.commands.indices.filter { outcomes == nil || whole.commands[$0].write != nil }
         parts[request.id] = TransactionPart(
             open: OpenTransaction(id: request.id, state: .prepared, slot: slot, participants: participants, locks: locks),
             effects: whole.keeping(kept, reply: outcomes == nil ? nil : []), time: rows.time,
@@ -102,7 +102,7 @@ struct Participant {
         guard let part = deferred.parts[id], part.open.isUndecided else { return .done }
         deferred.parts[id] = TransactionPart(
             open: OpenTransaction(id: id, state: .committed, slot: part.open.slot, participants: slots, locks: ReadWriteSet()))
-        let workMax: UInt16 = command.workMax ?? .max
+        let workMax = command.workMax ?? .max
         let effects = SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: 0, mutation: .transaction(part.effects), time: part.time,
             answerBytesMax: part.answerBytesMax, workMax: workMax, rules: part.rules)

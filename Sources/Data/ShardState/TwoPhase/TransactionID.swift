@@ -22,7 +22,7 @@ extension TransactionID: LosslessStringConvertible {
     package var description: String { "\(String(coordinator, radix: 16))-\(number)" }
 
     package init?(_ text: String) {
-        let parts: [Substring] = text.split(separator: "-", omittingEmptySubsequences: false)
+        let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, let coordinator = UInt64(parts[0], radix: 16), let number = UInt64(parts[1]) else { return nil }
         self.init(number: number, coordinator: coordinator)
     }

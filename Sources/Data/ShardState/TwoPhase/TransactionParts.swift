@@ -58,7 +58,7 @@ package struct TransactionParts: Sendable {
     /// Whether a transaction whose decision is overdue blocks these keys.
     package func stall(_ readWriteSet: @autoclosure () -> ReadWriteSet) -> Bool {
         guard !stalled.isEmpty else { return false }
-        let readWriteSet: ReadWriteSet = readWriteSet()
+        let readWriteSet = readWriteSet()
         return stalled.contains { byID[$0]?.open.locks.overlaps(readWriteSet) ?? false }
     }
 
@@ -83,9 +83,9 @@ package struct TransactionParts: Sendable {
 
     /// Returns the changes since `written`, and updates it. Comparing states is enough, since a part changes only together with its state.
     package func takeChanges(since written: inout Written) -> Changes {
-        let former: Written = exchange(&written, with: Written(self))
+        let former = exchange(&written, with: Written(self))
         let ids = Set<TransactionID>(former.states.keys).union(byID.keys)
-        let changed: [TransactionID] = ids.filter { former.states[$0] != written.states[$0] }.sorted()
+        let changed = ids.filter { former.states[$0] != written.states[$0] }.sorted()
         return Changes(parts: changed.map { ($0, byID[$0]) }, floor: floor == former.floor ? nil : floor)
     }
 }

@@ -151,7 +151,7 @@ extension TwoPhaseCommand {
         case .prepare:
             let transaction = try Transaction(from: &reader)
             let id = try TransactionID(from: &reader)
-            let participants: [String] = try reader.readList { (item) throws(CodingError) in try item.readName() }
+            let participants = try reader.readList { (item) throws(CodingError) in try item.readName() }
             self = .prepare(
                 PrepareRequest(
                     id: id, participants: participants, mayWait: try reader.readFlag("whether a prepare may wait"),

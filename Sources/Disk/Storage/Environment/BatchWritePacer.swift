@@ -11,7 +11,7 @@ package final class BatchWritePacer: Sendable {
 
         fileprivate init(_ pace: BatchWritePacer) {
             self.pacer = pace
-            let others: Int = pace.pendingBatchCount.add(1, ordering: .relaxed).oldValue
+            let others = pace.pendingBatchCount.add(1, ordering: .relaxed).oldValue
             batchDelayFactor = min(1 + others / BatchWritePacer.pendingBatchesPerDelayIncrement, BatchWritePacer.batchDelayFactorMax)
         }
 

@@ -17,7 +17,7 @@ package struct IntegrityCheckProgress: Sendable, CustomStringConvertible {
     package fileprivate(set) var bytesReadSoFar = 0
 
     package var description: String {
-        let work: String = step == .repair ? "copying the intact rows" : "step \(step.rawValue) of \(Step.sums.rawValue) (\(step))"
+        let work = step == .repair ? "copying the intact rows" : "step \(step.rawValue) of \(Step.sums.rawValue) (\(step))"
         return "\(work) in a \(step == .repair ? "file" : "table") of \(tableBytes >> 20) MiB, \(bytesReadSoFar >> 20) MiB read so far"
     }
 }
@@ -50,7 +50,7 @@ final class IntegrityCheckReporter: Sendable {
     /// Begins the repair of a file, whose copy takes `spaceBytes`. Throws if the handler puts it off, or if the disk lacks the space.
     func beginRepair(needing spaceBytes: UInt64, beside copyPath: String, _ environment: StorageEnvironment) throws(StorageError) {
         try announce()
-        let needed: UInt64 = spaceBytes + environment.limits.diskReserve.freeBytesToOpenDatabases
+        let needed = spaceBytes + environment.limits.diskReserve.freeBytesToOpenDatabases
         guard let free = environment.fileSystem.freeBytes(in: FileSystem.parentDirectory(of: copyPath)), free < needed else { return }
         throw .lacksSpace(toRepair: path, byteCount: needed - free)
     }

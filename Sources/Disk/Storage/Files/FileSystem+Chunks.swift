@@ -71,8 +71,8 @@ extension FileSystem {
     }
 
     func writeBehind(_ path: String, upTo end: UInt64) throws(StorageError) {
-        let windowBytes: Int = 8 << 20
-        let start: Int = max(Int(end) - windowBytes, 0)
+        let windowBytes = 8 << 20
+        let start = max(Int(end) - windowBytes, 0)
         try Self.withOpenFile(path, O_WRONLY) { (descriptor) throws(StorageError) in
             let isFine: Bool =
                 decree_write_back(descriptor, start, windowBytes, 0) == 0

@@ -7,7 +7,7 @@ struct FileSystem: StorageFileSystem {
     func makeDirectory(_ path: String) throws(StorageError) {
         guard mkdir(path, 0o750) == 0 || errno == EEXIST else { throw Self.errnoError("make directory", path) }
         // Sync the parent even if the directory existed before. The process that made it may have ended before it synced the name.
-        let parent: String = Self.parentDirectory(of: path)
+        let parent = Self.parentDirectory(of: path)
         guard access(parent, R_OK) != 0 else { return try syncDirectory(parent) }
         // A folder that can't be listed can't be synced by itself. If it can't be written either, somebody else has made the directory.
         if access(parent, W_OK) == 0 { Glibc.sync() }

@@ -113,8 +113,8 @@ struct WriteAheadLog {
         // header also covers the first frame's salts.
         if salts == nil, found.contains(where: { $0 != 0 }) { salts = found }
         // One of the salts is random, so those of a former log never differ in only one bit.
-        let wrongBitCount: Int? = salts.map { zip($0, found).reduce(0) { $0 + ($1.0 ^ $1.1).nonzeroBitCount } }
-        let isOfThisLog: Bool = wrongBitCount ?? .max <= 1
+        let wrongBitCount = salts.map { zip($0, found).reduce(0) { $0 + ($1.0 ^ $1.1).nonzeroBitCount } }
+        let isOfThisLog = wrongBitCount ?? .max <= 1
         let computed = checksumSeedCandidates.map { link in
             var checksum = link
             checksum.add(frame.prefix(8), isBigEndian: hasBigEndianChecksums)
@@ -154,7 +154,7 @@ struct WriteAheadLog {
     private func isIntactBehindBadHeader(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum) -> Bool {
         var seed = FrameChecksum()
         seed.add([0x37, 0x7F, 0x06, hasBigEndianChecksums ? 0x83 : 0x82, 0, 0x2D, 0xE2, 0x18], isBigEndian: hasBigEndianChecksums)
-        let rest: ArraySlice<UInt8> = frame.dropFirst(8).prefix(8) + frame.prefix(8) + frame.dropFirst(Self.frameHeaderBytes)
+        let rest = frame.dropFirst(8).prefix(8) + frame.prefix(8) + frame.dropFirst(Self.frameHeaderBytes)
         return stored.firstNumber(before: rest, seed: seed, isBigEndian: hasBigEndianChecksums) == DatabaseKind.pageBytes
     }
 }

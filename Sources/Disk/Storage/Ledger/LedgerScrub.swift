@@ -22,12 +22,12 @@ struct LedgerScrub {
         guard stepsToSkip == 0 else { return stepsToSkip -= 1 }
         let rows = try connection.prepare(Self.selectSQL)
         try rows.bind(nextPlace, at: 1)
-        let start: Int64 = nextPlace
-        var byteCount: Int = 0
+        let start = nextPlace
+        var byteCount = 0
         while byteCount < Self.bytesPerStep, try rows.step() {
-            let place: Int64 = rows.integer(7)
+            let place = rows.integer(7)
             let entry = LogRow.decodeEntry(rows)
-            let isDropped: Bool = segmentMap.freeBlocksWithLeftoverRows.contains(place / segmentMap.slotsPerSegment)
+            let isDropped = segmentMap.freeBlocksWithLeftoverRows.contains(place / segmentMap.slotsPerSegment)
             guard (nextPlace..<Int64.max).contains(place), entry != nil || rows.isNull(5) || !isDropped else {
                 throw .ledgerDamaged(connection.path, "the log's row with id \(place) is not what was written")
             }

@@ -75,7 +75,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         truncatesWALWhenIdle = environment.limits.scrubPassesBeforeIdleTableCloses != nil
         fileReplacementDetector = Mutex(FileReplacementDetector(path: file.path, environment.fileSystem))
         state = Mutex(State(freeSpaceMonitor: FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)))
-        let directory: String = FileSystem.parentDirectory(of: path)
+        let directory = FileSystem.parentDirectory(of: path)
         let mark = file.mark
         self.file = GuardedFile(file) { [fileSystem] error in
             guard error.kind == .damaged else { return handlers.onFailure(error) }
@@ -178,7 +178,7 @@ package final class LedgerStore: LedgerPort, Sendable {
 
     private func tryCommit(_ write: LedgerWrite) -> Bool {
         var result: StallCause??
-        let time: TimeSpan = executor.measureDuration { result = file.perform { (file) throws(StorageError) in try file.commit(write) } }
+        let time = executor.measureDuration { result = file.perform { (file) throws(StorageError) in try file.commit(write) } }
         guard let stallCause = result else { return true }
         if stallCause == nil { commitTimeHistogram.withLock { $0.add(nanoseconds: time.nanoseconds) } }
         if let stallCause {
@@ -249,7 +249,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     /// run. It runs even while a write is blocked.
     private func runMaintenance() {
         executor.assertCallerIsOnExecutor()
-        let free: UInt64? = state.withLock { $0.freeSpaceMonitor }.reclaimAndMeasureFreeBytes()
+        let free = state.withLock { $0.freeSpaceMonitor }.reclaimAndMeasureFreeBytes()
         let (isIdle, isLongIdle, checksFiles, hasFreeSpace, crowded) = state.withLock { state in
             defer { state.hasCommittedSinceMaintenance = false }
             state.maintenanceRunCount += 1

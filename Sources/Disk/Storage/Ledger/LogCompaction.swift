@@ -171,11 +171,11 @@ extension LedgerFile {
     /// This keeps the file from growing. A long row makes SQLite split a page, and SQLite merges pages again after a delete, but not when a
     /// short row replaces the long one. Each reuse would add more such splits at other row ids.
     mutating func deleteLongLeftoverRows(at places: Range<Int64>) throws(StorageError) {
-        let rows: String = "FROM log_rows WHERE place >= \(places.lowerBound) AND place < \(places.upperBound)"
+        let rows = "FROM log_rows WHERE place >= \(places.lowerBound) AND place < \(places.upperBound)"
         let sizes = try connection.rows("SELECT avg(length(payload)), max(length(payload)) \(rows)") { ($0.integer(0), $0.integer(1)) }
         guard let (average, longest) = sizes.first else { return }
         compaction.longRowsBeingOverwritten = average >= DatabaseKind.pageBytes / 4 ? (places, Int(longest)) : nil
-        let least: Int64 = max(2 * average, LogCompaction.payloadSizesToDeleteBeforeReuse.lowerBound)
+        let least = max(2 * average, LogCompaction.payloadSizesToDeleteBeforeReuse.lowerBound)
         guard longest >= least else { return }
         try connection.execute(
             "DELETE \(rows) AND length(payload) BETWEEN \(least) AND \(LogCompaction.payloadSizesToDeleteBeforeReuse.upperBound)")

@@ -13,7 +13,7 @@ extension ReplicaDirectory {
         let (ledgerPath, log) = (source.path, source.wal)
         let logPath = ledgerPath + "-wal"
         if source.usesWALLink { try fileSystem.copy(source.walPath, to: logPath) }
-        let exists: Bool = try fileSystem.rewriteInPlaceIfExists(logPath)
+        let exists = try fileSystem.rewriteInPlaceIfExists(logPath)
         // Torn frames must never mix with new ones. They are erased in place, since a reader could keep a checkpoint from dropping them.
         for frame in (log.committedFrameCount..<log.ownFrameCount).reversed() {
             let zeros = [UInt8](repeating: 0, count: WriteAheadLog.frameHeaderBytes)

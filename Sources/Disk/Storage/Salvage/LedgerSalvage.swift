@@ -21,11 +21,11 @@ struct LedgerSalvage {
         throws(StorageError) -> LedgerHeader?
     {
         var pages = pages
-        let byteCount: Int = pages.pageNumbers.count { _ in true } * RawPages.pageBytes
+        let byteCount = pages.pageNumbers.count { _ in true } * RawPages.pageBytes
         pages.progress = IntegrityCheckReporter(
             ofTable: path, byteCount: byteCount, step: .repair, progressHandler: environment.onIntegrityCheckProgress)
         try pages.progress?.beginRepair(needing: UInt64(byteCount), beside: copyPath, environment)
-        let claimsNewerVersion: Bool = try pages.read(1).bigEndianInteger(at: 60, width: 4) > DatabaseKind.ledger.migrations.count
+        let claimsNewerVersion = try pages.read(1).bigEndianInteger(at: 60, width: 4) > DatabaseKind.ledger.migrations.count
         var salvage = LedgerSalvage(scan: try OrderedTreeScan(pages), mark: mark, claimsNewerVersion: claimsNewerVersion)
         try environment.fileSystem.write(try DatabaseTemplate.bytes(.ledger, vfs: environment.vfs), to: copyPath, at: 0)
         let connection = try Database.connect(copyPath, .readWrite, vfs: environment.vfs)
@@ -71,7 +71,7 @@ struct LedgerSalvage {
     /// Returns false if any row of the table may be missing.
     private mutating func copyWhole(_ table: String, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard let root = rootPagesByTable[table] else { return false }
-        let parameters: [String] = try connection.rows("PRAGMA table_info(\(table))") { _ in "?" }
+        let parameters = try connection.rows("PRAGMA table_info(\(table))") { _ in "?" }
         let insert = try connection.prepare("INSERT INTO \(table) VALUES (\(parameters.joined(separator: ", ")))")
         try connection.execute("DELETE FROM \(table)")
         var isWhole = true
@@ -130,7 +130,7 @@ private struct LogCoverage {
 
     /// `slot` is nil if the row does not match its checksum.
     mutating func addRow(of slot: Slot?, at place: Int64) {
-        let size: Int64 = header.segmentMap.slotsPerSegment
+        let size = header.segmentMap.slotsPerSegment
         if let slot, let knownEnd, slot > header.acceptor.chosenUpTo, slot <= knownEnd, isLive(slot, at: place) { openRowCount += 1 }
         // No checksum covers a row's id, so it counts only if it fits the row's slot, or the row before.
         guard let slot,
@@ -152,12 +152,12 @@ private struct LogCoverage {
         if let knownEnd, header.acceptor.chosenUpTo.advanced(by: openRowCount) >= knownEnd { return true }
         guard isInOrder else { return false }
         let (map, first) = (header.segmentMap, header.acceptor.chosenUpTo.next)
-        let unknown: [Range<Int64>] = unknownPlaces + (followsUnreadableRows ? [nextPlace..<Int64.max] : [])
+        let unknown = unknownPlaces + (followsUnreadableRows ? [nextPlace..<Int64.max] : [])
         for segment in map.segments(from: first) {
-            let start: Slot = max(first, map.firstSlot(of: segment))
-            let places: Range<Int64> = map.rowID(of: start, in: segment)..<map.rowIDs(of: segment).upperBound
+            let start = max(first, map.firstSlot(of: segment))
+            let places = map.rowID(of: start, in: segment)..<map.rowIDs(of: segment).upperBound
             guard let lost = unknown.first(where: places.overlaps) else { continue }
-            let slot: Slot = start.advanced(by: Int(max(lost.lowerBound, places.lowerBound) - places.lowerBound))
+            let slot = start.advanced(by: Int(max(lost.lowerBound, places.lowerBound) - places.lowerBound))
             return knownEnd.map { slot > $0 } ?? (header.configurationHistory.hasSingleMember && slot > lastSlot.next)
         }
         return true

@@ -15,7 +15,7 @@ struct OrderedTreeScan {
     }
 
     mutating func walk(from root: Int, _ visit: Visitor) throws(StorageError) {
-        var stack: [Int] = [root]
+        var stack = [root]
         while let number = stack.popLast() {
             guard let page = try intactPage(number), number == root || !page.cells.isEmpty || !page.childPages.isEmpty else {
                 try visit(nil)

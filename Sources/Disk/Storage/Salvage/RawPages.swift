@@ -49,7 +49,7 @@ struct RawPages: Sendable {
         walFile = log
         var uncommitted: [Int: Int] = [:]
         for index in 0..<frameCount {
-            let offset: Int = WriteAheadLog.offset(ofFrame: index)
+            let offset = WriteAheadLog.offset(ofFrame: index)
             let page = Int(check.frames[index].page)
             uncommitted[page] = offset + WriteAheadLog.frameHeaderBytes
             // A bad frame may have parts of a former version of its page, whose rows have valid checksums.

@@ -13,7 +13,7 @@ struct TableRepair {
     /// Copies the intact rows into a new table at `copyPath`. Returns its state if it is proven and has reached `slot`, and otherwise nil.
     /// Throws `full` before it writes anything if the disk lacks the space.
     func copyIfProven(to copyPath: String, reaching slot: Slot) throws(StorageError) -> TableState? {
-        let byteCount: UInt64 = try environment.fileSystem.byteCount(of: tablePath) ?? 0
+        let byteCount = try environment.fileSystem.byteCount(of: tablePath) ?? 0
         let progress = IntegrityCheckReporter(
             ofTable: tablePath, byteCount: Int(byteCount), step: .repair, progressHandler: environment.onIntegrityCheckProgress)
         let source = try DamagedTable(path: tablePath, environment.fileSystem, progress: progress)

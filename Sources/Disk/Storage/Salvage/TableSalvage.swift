@@ -136,8 +136,8 @@ package struct TableSalvage: ~Copyable {
     /// Takes the rows of keys that a peer had written by this table's slot. They count as doubtful, since a peer that is behind has rows
     /// which were changed or deleted later. Sessions and the like have no slots, so only a peer at the same slot can give those.
     private mutating func copyLostKeysAndRecords(from peer: DamagedTable, _ connection: borrowing Connection) throws(StorageError) {
-        let slot: Slot = source.estimatedAppliedSlot
-        let lost: Set<AuxiliaryTable> = peer.state?.appliedUpTo == slot ? damagedAuxiliaryTables : []
+        let slot = source.estimatedAppliedSlot
+        let lost = peer.state?.appliedUpTo == slot ? damagedAuxiliaryTables : []
         guard keys.copiedRowsHash != source.recordedKeyRowsHash || !lost.isEmpty else { return }
         var scan = try RecordScan(peer.pages)
         try scan.visitUsedPages { (record, _) throws(StorageError) in

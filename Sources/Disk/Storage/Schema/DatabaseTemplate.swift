@@ -27,12 +27,12 @@ struct DatabaseTemplate: Sendable {
         -> [UInt8]
     {
         guard try files.byteCount(of: path) == nil else { return [] }
-        let part: String = path + ".part"
+        let part = path + ".part"
         try files.delete(part)
         // If a deleted database has left its `-wal` or `-journal` here, SQLite would apply that to the new copy. In that case leave the
         // creation to SQLite, which then discards the leftover.
         for log in ["-wal", "-journal"] where try files.byteCount(of: path + log) != nil { return [] }
-        var bytes: [UInt8] = try bytes(kind, vfs: vfs)
+        var bytes = try bytes(kind, vfs: vfs)
         for offset in headerFormatVersionOffsets { bytes[offset] = 2 }
         do throws(StorageError) {
             try files.write(bytes, to: part, at: 0)
@@ -73,7 +73,7 @@ struct DatabaseTemplate: Sendable {
         let connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try connection.execute(kind.creationPragmas)
         try connection.execute(try Self.creationScript(kind))
-        let bytes: [UInt8] = try connection.serialized()
+        let bytes = try connection.serialized()
         let placeholder = [UInt8](Self.migrationTimePlaceholder.utf8)
         migrationTimeByteOffsets = bytes.indices.filter { bytes[$0] == placeholder[0] && bytes[$0...].starts(with: placeholder) }
         self.bytes = bytes
@@ -88,10 +88,10 @@ struct DatabaseTemplate: Sendable {
         try Schema.migrate(model, kind, from: 0)
         try model.execute("UPDATE migrations SET applied_at = '\(migrationTimePlaceholder)'")
         func texts(_ sql: String) throws(StorageError) -> [String] { try model.rows(sql) { $0.text(0) } }
-        var statements: [String] = try texts("SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL ORDER BY rowid")
+        var statements = try texts("SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL ORDER BY rowid")
         for table in try texts("SELECT name FROM sqlite_schema WHERE type = 'table'") {
-            let row: [String] = try texts("SELECT name FROM pragma_table_info('\(table)')").map { "quote(\"\($0)\")" }
-            let rows: [String] = try texts("SELECT \(row.joined(separator: " || ', ' || ")) FROM \(table)")
+            let row = try texts("SELECT name FROM pragma_table_info('\(table)')").map { "quote(\"\($0)\")" }
+            let rows = try texts("SELECT \(row.joined(separator: " || ', ' || ")) FROM \(table)")
             if !rows.isEmpty { statements.append("INSERT INTO \(table) VALUES (\(rows.joined(separator: "), (")))") }
         }
         statements += ["PRAGMA user_version = \(kind.migrations.count)", "PRAGMA application_id = \(kind.applicationID)"]
@@ -102,8 +102,8 @@ struct DatabaseTemplate: Sendable {
     /// simulator controls, so that a simulation produces the same bytes each time.
     private func bytesWithCurrentTime(vfs: String?) throws(StorageError) -> [UInt8] {
         let clock = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0, vfs: vfs)
-        let time: String = try clock.text("SELECT \(Schema.currentTimeSQL)") ?? ""
-        var dated: [UInt8] = bytes
+        let time = try clock.text("SELECT \(Schema.currentTimeSQL)") ?? ""
+        var dated = bytes
         for start in migrationTimeByteOffsets {
             for (offset, byte) in zip(start..<start + Self.migrationTimePlaceholder.utf8.count, time.utf8) { dated[offset] = byte }
         }

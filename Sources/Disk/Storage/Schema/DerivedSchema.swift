@@ -18,9 +18,9 @@ enum DerivedSchema {
 
     /// Returns a line for the operator about each kind of change. If a lock or a full disk is in the way, it changes nothing.
     static func restore(in connection: borrowing Connection, _ kind: DatabaseKind) throws(StorageError) -> [String] {
-        let found: [Definition] = try Definition.all(in: connection)
-        let isCurrent: Bool = try connection.integer("PRAGMA user_version") == Int64(kind.migrations.count)
-        let own: [Definition] = isCurrent ? try DatabaseTemplate.viewsAndTriggers(kind) : []
+        let found = try Definition.all(in: connection)
+        let isCurrent = try connection.integer("PRAGMA user_version") == Int64(kind.migrations.count)
+        let own = isCurrent ? try DatabaseTemplate.viewsAndTriggers(kind) : []
         let present = Set(found)
         // A trigger without its table would keep the `sqlite3` shell from reading what is left of the file.
         let tables = Set(try connection.rows("SELECT name FROM sqlite_schema WHERE type = 'table'") { $0.text(0) })
@@ -42,7 +42,7 @@ enum DerivedSchema {
             "\(connection.path): this system's SQLite can't read the \($0.type) \($0.name.debugDescription), so it is dropped: \($0.sql.debugDescription)"
         }
         guard let first = lost.first else { return dropped }
-        let more: String = lost.count > 1 ? " and \(lost.count - 1) more were" : " was"
+        let more = lost.count > 1 ? " and \(lost.count - 1) more were" : " was"
         return dropped + ["\(connection.path): the \(first.type) \(first.name)\(more) dropped or changed, and made anew"]
     }
 

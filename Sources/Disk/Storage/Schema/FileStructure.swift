@@ -15,7 +15,7 @@ enum FileStructure {
 
     /// Reads only the schema and the list of free pages. With a wrong list, SQLite would overwrite a page that is in use.
     static func problemOfFreePages(_ connection: borrowing Connection) throws(StorageError) -> String? {
-        let check: String = "quick_check(sqlite_schema)"
+        let check = "quick_check(sqlite_schema)"
         guard let problem = try run(check, on: connection) else { return nil }
         // SQLite words a failed read like damage. Only damage is sure to show again.
         guard try run(check, on: connection) == problem else {
@@ -34,7 +34,7 @@ enum FileStructure {
     }
 
     private static func run(_ check: String, on connection: borrowing Connection) throws(StorageError) -> String? {
-        let lines: [Substring] = try connection.rows("PRAGMA \(check)") { $0.text(0) }.flatMap { $0.split(separator: "\n") }
+        let lines = try connection.rows("PRAGMA \(check)") { $0.text(0) }.flatMap { $0.split(separator: "\n") }
         return lines == ["ok"] ? nil : lines.filter { !$0.hasPrefix("*** in database") }.joined(separator: "; ")
     }
 

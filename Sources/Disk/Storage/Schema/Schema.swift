@@ -19,16 +19,16 @@ enum Schema {
             try connection.integer("PRAGMA application_id") ?? 0, try connection.integer("PRAGMA user_version") ?? 0
         )
         // Check the version before reading the schema, since a newer schema may have syntax that this system's SQLite calls malformed.
-        let newest: Int = kind.migrations.count
+        let newest = kind.migrations.count
         if application == kind.applicationID, version > newest {
             // Tell the operator which release can open the file. The row of each migration names the oldest release that has it.
-            let needed: String? = try? connection.text("SELECT release FROM migrations ORDER BY number DESC LIMIT 1")
+            let needed = try? connection.text("SELECT release FROM migrations ORDER BY number DESC LIMIT 1")
             throw StorageError(
                 .newerVersion,
                 "\(connection.path) has schema version \(version), this decree knows versions up to \(newest): "
                     + (needed.map { "start decree \($0) or newer on it" } ?? "start the decree that made it"))
         }
-        let objects: Int64 = try connection.integer("SELECT count(*) FROM sqlite_schema") ?? 0
+        let objects = try connection.integer("SELECT count(*) FROM sqlite_schema") ?? 0
         // The file has no schema yet: SQLite has just created it, or an earlier process ended before the first migration.
         if application == 0, version == 0, objects == 0 { return 0 }
         guard application == kind.applicationID else {
@@ -53,7 +53,7 @@ enum Schema {
             if kind == .table, error.kind == .newerVersion, gaps > 0 { throw damage("its record of migrations has gaps", connection, kind) }
             let newest = Int64(kind.migrations.count)
             let isOfHeader = error.kind == .foreign || (try? connection.integer("PRAGMA user_version")) != newest
-            let ownTable: String = kind == .ledger ? "identity" : "state"
+            let ownTable = kind == .ledger ? "identity" : "state"
             guard isOfHeader, (try? connection.integer("SELECT count(*) FROM migrations, \(ownTable)")) == newest else { throw error }
             throw damage("its header has changed", connection, kind)
         }
@@ -135,7 +135,7 @@ enum Schema {
         let recorded = try connection.rows("SELECT checksum FROM migrations ORDER BY number") { $0.text(0) }
         guard recorded.count == max(version, 1), recorded.allSatisfy({ !$0.isEmpty && $0.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F } })
         else {
-            let problem: String = "it has schema version \(version), but not the migrations that lead to it"
+            let problem = "it has schema version \(version), but not the migrations that lead to it"
             throw kind == .ledger ? .ledgerDamaged(connection.path, problem) : .damaged(connection.path, problem)
         }
         for (migration, found) in zip(kind.migrations, recorded) where !migration.isRecorded(in: recorded) {

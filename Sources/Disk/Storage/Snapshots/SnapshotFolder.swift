@@ -143,8 +143,8 @@ struct SnapshotFolder: Sendable {
         // A snapshot is normally verified when it is offered. A peer that resumes a download after this node's restart skips that step, so
         // verify the file here.
         if self[offer.slot].transferStage == .unused, try !keepOnlyIfIntact(offer) { return nil }
-        let bytes: [UInt8] = try fileSystem.read(filePath(offer.slot), at: offset, count: SnapshotChunk.bytesMax)
-        let end: UInt64 = offset + UInt64(bytes.count)
+        let bytes = try fileSystem.read(filePath(offer.slot), at: offset, count: SnapshotChunk.bytesMax)
+        let end = offset + UInt64(bytes.count)
         guard end == min(offer.byteCount, offset + UInt64(SnapshotChunk.bytesMax)) else {
             try delete(offer.slot)
             return nil

@@ -49,7 +49,7 @@ extension SnapshotStore {
     private func abandonTransferIfStuck(_ state: inout SnapshotStoreState) throws(StorageError) -> StorageEvent? {
         state.isTimeoutCheckScheduled = false
         state.timeoutChecksSinceLastChunk += 1
-        let partial: SnapshotReceiver.IncomingSnapshot? = state.receiver.incoming.flatMap { $0.isComplete ? nil : $0 }
+        let partial = state.receiver.incoming.flatMap { $0.isComplete ? nil : $0 }
         guard let slot = partial?.offer.slot ?? state.pendingChunks.first.map({ Slot($0.slot) }) else { return nil }
         guard state.timeoutChecksSinceLastChunk < Self.idleChecksBeforeTransferTimeout else {
             return try abandonTransfer(slot, "its transfer has not moved for five minutes", &state)
@@ -82,7 +82,7 @@ extension SnapshotStore {
             return try abandonTransfer(offer.slot, "the disk needs \(shortage)", &state)
         }
         do throws(StorageError) {
-            let upTo: UInt64 = try state.receiver.store(chunk)
+            let upTo = try state.receiver.store(chunk)
             state.pendingChunks.removeFirst()
             state.timeoutChecksSinceLastChunk = 0
             if upTo == offer.byteCount {

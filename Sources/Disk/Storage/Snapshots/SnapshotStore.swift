@@ -37,8 +37,8 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         self.ledger = ledger
         self.tableStateAtOpen = tableStateAtOpen
         self.replicaDirectory = replicaDirectory
-        var state: SnapshotStoreState = state
-        let hasFiles: Bool = state.hasSnapshotFiles
+        var state = state
+        let hasFiles = state.hasSnapshotFiles
         state.isRetentionCheckScheduled = hasFiles
         self.state = GuardedFile(state, onFailure: handlers.onFailure)
         guard hasFiles else { return }
@@ -116,7 +116,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     /// Verifies an existing snapshot before it is offered again to a peer or a backup. If it is damaged, deletes it and returns false.
     private func offerIfIntactElseDelete(_ offer: SnapshotOffer, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
-        let slot: Slot = offer.slot
+        let slot = offer.slot
         let isOffered: Bool? = try withSnapshotFile(offer, &state) { (state) throws(StorageError) in
             guard try state.folder.keepOnlyIfIntact(offer) else { return nil }
             // A snapshot from before this process started may have been made by an older release, which could copy damaged pages from its
@@ -222,7 +222,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         _ copy: FinishedTableCopy, _ group: ConfigurationHistory, _ state: inout SnapshotStoreState
     ) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> {
         let tableState = copy.state
-        let path: String = state.folder.snapshotInProgressPath
+        let path = state.folder.snapshotInProgressPath
         // If a snapshot at this slot exists already, keep it and discard the new copy, since a peer may be downloading the existing file.
         if let offer = state.folder.snapshot(at: tableState.appliedUpTo), try offerIfIntactElseDelete(offer, &state) {
             try state.folder.deleteUnfinishedSnapshot()
@@ -232,7 +232,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         if (group.settings.last?.settings.level ?? .v1) < .v8 {
             try SnapshotFile.revertToVersion24(path, vfs: environment.vfs, checksums: copy.checksums)
         }
-        let size: UInt64 = try environment.fileSystem.byteCount(of: path) ?? 0
+        let size = try environment.fileSystem.byteCount(of: path) ?? 0
         guard size == copy.checksums.pageCount * DatabaseKind.pageBytes else {
             return .failure(.other(.damaged(path, "it is not what was written")))
         }

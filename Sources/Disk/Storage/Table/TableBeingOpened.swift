@@ -38,7 +38,7 @@ struct TableBeingOpened: ~Copyable {
     }
 
     mutating func writeBatch() throws(StorageError) {
-        let batch: TableBatch = appliedTable.takeBatch()
+        let batch = appliedTable.takeBatch()
         batch.previousBatchToFree.free()
         if let stallCause = try file.write(batch) { throw StorageError(stallCause, path: file.path) }
         appliedTable.didWriteBatch()

@@ -33,8 +33,8 @@ extension TableStore {
     private func continueScan(_ scan: HintScan) {
         readerExecutor.enqueue { [self] in
             guard !table.isClosing else { return }
-            var next: HintScan = scan
-            let hints: [HintScan.Hint] = next.step()
+            var next = scan
+            let hints = next.step()
             executor.enqueue { [self, next] in
                 let isOfUse = table.perform { (table) throws(StorageError) in table.tryRemembering(hints, from: next) }
                 if isOfUse == true, !next.isDone { continueScan(next) }

@@ -52,7 +52,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         longReadRunner = LongReadRunner(executor: readerExecutor, handlers: handlers)
         damageReporter = TableDamageReporter(
             path: file.path, checksums: file.checksums, ledger: ledger, environment.fileSystem, handlers: handlers)
-        let failed: @Sendable (StorageError) -> Void = damageReporter.report
+        let failed = damageReporter.report
         cachedKnowsServedKeyRange = Atomic(table.knowsServedKeyRange)
         let guarded = GuardedFile(table, onFailure: failed)
         self.table = guarded
@@ -298,7 +298,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             after.callbacks += table.takeReadyFileWriteWaiters().map { done in { [writer] in writer.executor.enqueue(done) } }
             if let batch = table.takeBatchIfDue() { after.batchesToWrite = [batch] }
             if !table.hasUnbatchedChanges, let seal = table.onSnapshotBatchWritten.take() {
-                let slot: Slot = table.appliedUpTo
+                let slot = table.appliedUpTo
                 after.events.append(.snapshotSlotDetermined(slot))
                 after.callbacks.append { [writer] in writer.executor.enqueue { seal(slot) } }
             }
@@ -511,7 +511,7 @@ private struct ActionsAfterUnlock: Sendable {
     /// The leader has to know that a transaction has locked keys before it tells the coordinator so, since the coordinator's prepare
     /// request may follow immediately.
     mutating func insertRecordChangesEvent(_ parts: TransactionRecordChanges) {
-        let start: Int = events.lastIndex { if case .transactionRecordsChanged = $0 { true } else { false } } ?? 0
+        let start = events.lastIndex { if case .transactionRecordsChanged = $0 { true } else { false } } ?? 0
         events.insert(
             .transactionRecordsChanged(parts),
             at: events[start...].firstIndex { if case .entriesApplied = $0 { true } else { false } } ?? events.count)

@@ -39,7 +39,7 @@ extension StorageExecutor {
 
     package func measureDuration(_ work: () -> Void) -> TimeSpan {
         assertCallerIsOnExecutor()
-        let start: UInt64 = DispatchTime.now().uptimeNanoseconds
+        let start = DispatchTime.now().uptimeNanoseconds
         work()
         return TimeSpan(nanoseconds: Int64(DispatchTime.now().uptimeNanoseconds - start))
     }

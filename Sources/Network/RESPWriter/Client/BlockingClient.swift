@@ -46,7 +46,7 @@ package final class BlockingClient<Stream: BlockingStream> {
                 throw .malformed(error)
             }
             guard reader.waitingBytes <= reader.bulkBytesMax else { throw .tooLarge }
-            let bytes: [UInt8] = try stream.receive()
+            let bytes = try stream.receive()
             bytes.withUnsafeBytes { reader.append($0) }
         }
     }

@@ -8,10 +8,10 @@ package final class BlockingSocket: BlockingStream {
     ///   - address: The bytes of a `sockaddr` of any family.
     ///   - seconds: The timeout for connecting, and for each later wait.
     package init(address: [UInt8], seconds: Double) throws(ClientFailure) {
-        let family: sa_family_t = address.withUnsafeBytes { $0.loadUnaligned(as: sa_family_t.self) }
+        let family = address.withUnsafeBytes { $0.loadUnaligned(as: sa_family_t.self) }
         descriptor = socket(Int32(family), Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { throw Self.lastFailure }
-        var timeout: timeval = timeval(tv_sec: Int(seconds), tv_usec: Int((seconds - seconds.rounded(.down)) * 1_000_000))
+        var timeout = timeval(tv_sec: Int(seconds), tv_usec: Int((seconds - seconds.rounded(.down)) * 1_000_000))
         for option in [SO_SNDTIMEO, SO_RCVTIMEO] {
             setsockopt(descriptor, SOL_SOCKET, option, &timeout, socklen_t(MemoryLayout<timeval>.size))
         }
@@ -28,16 +28,16 @@ package final class BlockingSocket: BlockingStream {
     }
 
     package func send(_ bytes: [UInt8]) throws(ClientFailure) {
-        var rest: ArraySlice<UInt8> = bytes[...]
+        var rest = bytes[...]
         while !rest.isEmpty {
-            let count: Int = rest.withUnsafeBytes { Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)) }
+            let count = rest.withUnsafeBytes { Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)) }
             guard count > 0 else { throw Self.lastFailure }
             rest = rest.dropFirst(count)
         }
     }
 
     package func receive() throws(ClientFailure) -> [UInt8] {
-        var count: Int = 0
+        var count = 0
         let bytes: [UInt8] = Array(unsafeUninitializedCapacity: 65_536) { buffer, length in
             count = recv(descriptor, buffer.baseAddress, buffer.count, 0)
             length = max(0, count)

@@ -86,7 +86,7 @@ struct ACLSelector: Hashable, Sendable {
         case ("alldbs", _): allowedDatabases = nil
         case ("resetdbs", _): allowedDatabases = []
         case _ where word.hasPrefix("db="):
-            let numbers: [Int64?] = word.dropFirst(3).split(separator: ",", omittingEmptySubsequences: false).map { Int64($0) }
+            let numbers = word.dropFirst(3).split(separator: ",", omittingEmptySubsequences: false).map { Int64($0) }
             guard numbers.allSatisfy({ $0 ?? -1 >= 0 }) else { throw RuleProblem("write db=0,1 with the numbers of databases") }
             allowedDatabases = Set(numbers.compactMap(\.self))
         case (_, "+"), (_, "-"): try applyCommandRule(String(decoding: Self.lowercased(rest.utf8), as: UTF8.self), rule.first == "+")
@@ -201,7 +201,7 @@ struct ACLSelector: Hashable, Sendable {
     /// Returns the numbers of the databases that the request uses. An argument that is not an integer is skipped here, because the command
     /// itself rejects it later.
     private static func usedDatabases(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> [Int64] {
-        let own: [Int64] = [Int64(database.number)]
+        let own = [Int64(database.number)]
         switch command.name {
         case "select", "swapdb": return (1..<arguments.count).compactMap(arguments.integer)
         case "flushall": return Array(0..<Int64(Database.count))

@@ -34,7 +34,7 @@ extension Gateway {
 
     private func expireCommandsAwaitingUsers() {
         guard options.awaitsACLUsersFromCluster else { return }
-        let time: NIODeadline = eventLoop.now - .nanoseconds(settings.requestTimeout.nanoseconds)
+        let time = eventLoop.now - .nanoseconds(settings.requestTimeout.nanoseconds)
         for handler in handlersByClientID.values { handler.failCommandAwaitingUsers(ifReceivedBy: time) }
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [weak self] in self?.expireCommandsAwaitingUsers() }
     }

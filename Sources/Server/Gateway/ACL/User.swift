@@ -74,7 +74,7 @@ struct UserDefinition {
     /// Applies a rule that a client has sent with `ACL SETUSER`. Throws if the rule removes a password that the user does not have. The
     /// same rule is tolerated in an ACL file, because earlier releases accepted such files.
     mutating func applySetUserRule(_ rule: String) throws(RuleProblem) {
-        let count: Int = passwordHashes.count
+        let count = passwordHashes.count
         try apply(rule)
         if rule.first == "<" || rule.first == "!", passwordHashes.count == count {
             throw RuleProblem("The password you are trying to remove from the user does not exist")
@@ -145,7 +145,7 @@ extension UserDefinition {
 
     /// Parses a line of the form `user NAME RULE …`.
     init(line: some StringProtocol, read: PasswordSource.Reader = PasswordSource.alwaysFailingReader) throws(RuleProblem) {
-        let words: [String] = Self.joiningParenthesizedRules(line.split { $0 == " " || $0 == "\t" }.map { String($0) })
+        let words = Self.joiningParenthesizedRules(line.split { $0 == " " || $0 == "\t" }.map { String($0) })
         guard words.first?.lowercased() == "user", words.count > 1 else { throw RuleProblem("a user's line begins with: user NAME") }
         self.init(name: words[1])
         for index in words.indices.dropFirst(2) {
@@ -154,7 +154,7 @@ extension UserDefinition {
                 // the rest of a password with a space, and must not reach the log.
                 let isShown: Bool =
                     "+-~%&".contains(words[index].first ?? " ") && !words[index - 1...index].joined().contains { "><".contains($0) }
-                let cause: String = Self.layoutMistake(at: words[index]) ?? error.text
+                let cause = Self.layoutMistake(at: words[index]) ?? error.text
                 throw RuleProblem("user \(redactedName): \(isShown ? "'\(words[index])'" : "rule \(index - 1)"): \(cause)")
             }
         }

@@ -87,7 +87,7 @@ package struct UserChanges: Codable, Hashable, Sendable {
     /// Records the effect of `ACL SETUSER`, `ACL DELUSER` or `ACL LOAD`, and returns the reply for the client. `files` are the users of the
     /// configuration files.
     package mutating func apply(_ request: UsersRequest, usersFromFiles files: Users) throws(RequestError) -> Reply {
-        let users: Users = applied(to: files)
+        let users = applied(to: files)
         var reply: Reply = .ok
         switch request {
         case .reloadFromFiles:
@@ -104,13 +104,13 @@ package struct UserChanges: Codable, Hashable, Sendable {
             }
             reply = .integer(Int64(found.count))
         case .set(let name, let rules):
-            var definition: UserDefinition = users[name]?.definition ?? UserDefinition(name: name)
+            var definition = users[name]?.definition ?? UserDefinition(name: name)
             for rule in UserDefinition.joiningParenthesizedRules(rules) where !rule.isEmpty {
                 do throws(RuleProblem) { try definition.applySetUserRule(rule) } catch {
                     throw RequestError("ERR Error in ACL SETUSER modifier '\(rule.prefix(128))': \(error.text)")
                 }
             }
-            let line: String = User(definition).aclLine
+            let line = User(definition).aclLine
             // Check that the line parses back to the same user. Otherwise a name or a pattern with a space could inject rules.
             guard let read = try? UserDefinition(line: line), read.name == name, User(read).aclLine == line,
                 !line.contains(where: \.isNewline), !rules.contains(where: { "~%&".contains($0.first ?? " ") && $0.contains(" ") })

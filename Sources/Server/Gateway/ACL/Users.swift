@@ -60,7 +60,7 @@ package struct Users: Sendable {
 
     /// Returns a copy in which the given users are added or replaced. A nil value deletes the user of that name.
     func replacingUsers(_ changed: [String: User?]) -> Users {
-        var users: [String: User] = byName
+        var users = byName
         for (name, user) in changed { users[name] = user }
         return Users(users, hasNoConfiguredUsers: false)
     }

@@ -15,12 +15,12 @@ struct BroadcastPrefixes: Hashable {
     /// With no prefix at all, the set gets the empty prefix, which matches all keys.
     mutating func add(_ prefixes: [Bytes]) throws(RequestError) {
         let known = Set<Bytes>(all)
-        let merged: [Bytes] = prefixes.isEmpty && all.isEmpty ? [[]] : all + prefixes.filter { !known.contains($0) }
+        let merged = prefixes.isEmpty && all.isEmpty ? [[]] : all + prefixes.filter { !known.contains($0) }
         guard merged.count <= Self.countMax, merged.reduce(0, { $0 + $1.count }) <= Self.bytesMax else {
             throw RequestError("ERR a client may track at most 10,000 prefixes, of 1 MiB together: use fewer and shorter ones")
         }
         // If any two prefixes overlap, then two adjacent ones do.
-        let order: [Int] = merged.indices.sorted { merged[$0].lexicographicallyPrecedes(merged[$1]) }
+        let order = merged.indices.sorted { merged[$0].lexicographicallyPrecedes(merged[$1]) }
         for (shorter, longer) in zip(order, order.dropFirst()) where merged[longer].starts(with: merged[shorter]) {
             let new = String(decoding: merged[max(shorter, longer)], as: UTF8.self)
             let old = String(decoding: merged[min(shorter, longer)], as: UTF8.self)
@@ -41,7 +41,7 @@ struct BroadcastPrefixes: Hashable {
     }
 
     private func index(ofPrefixOf key: Key) -> Int? {
-        let end: Int = all.partitioningIndex { key.lexicographicallyPrecedes($0) }
+        let end = all.partitioningIndex { key.lexicographicallyPrecedes($0) }
         return end > 0 && key.starts(with: all[end - 1]) ? end - 1 : nil
     }
 }

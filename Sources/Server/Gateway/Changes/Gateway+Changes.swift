@@ -23,7 +23,7 @@ extension Gateway {
             if changes.isFlushed { clients.invalidateAllClientCaches() }
             let writer: UInt64? =
                 clients.tracking.noLoopWrites.takeWriterID(of: changes) ?? Self.noLoopClientID(whoseScriptMade: changes, clients.tracking)
-            let keys: [Key] = changes.changes.map(\.key)
+            let keys = changes.changes.map(\.key)
             clients.tracking.recentChanges.add(keys, by: writer)
             clients.invalidate(keys, changedBy: writer)
         }
@@ -124,7 +124,7 @@ extension Gateway {
     /// the caller has to invalidate. `mark` is the result of `markScriptStartForTracking`.
     func trackScriptKeysAndListChanged(_ keys: [Key], since mark: UInt64, _ client: ClientState) -> [Key] {
         withClientDirectory { clients in
-            let changed: [Key] = clients.tracking.trackScriptKeysAndListChanged(client.id, keys, since: mark)
+            let changed = clients.tracking.trackScriptKeysAndListChanged(client.id, keys, since: mark)
             clients.evictTrackedKeys(beyondLimit: options.trackedKeysMax)
             return changed
         }

@@ -36,7 +36,7 @@ struct PendingNoLoopWrites {
         if changes.changes.count == 1, let key = changes.changes.first?.key, let cause = changes.cause.command as? Mutation,
             let index = writes[key]?.firstIndex(where: { $0.mutation == cause })
         {
-            let client: UInt64? = writes[key]?[index].client
+            let client = writes[key]?[index].client
             writes[key]?.removeFirst(index + 1)
             if writes[key]?.isEmpty == true { removeWrites(key) }
             return client

@@ -26,7 +26,7 @@ struct RecentKeyChanges {
         guard count + keys.count <= Self.keysMax else { return clear() }
         changeCounter += 1
         for key in keys {
-            let otherAt: UInt64 = lastChangeByKey?[key].map { $0.writer == writer ? $0.otherAt : $0.at } ?? 0
+            let otherAt = lastChangeByKey?[key].map { $0.writer == writer ? $0.otherAt : $0.at } ?? 0
             lastChangeByKey?[key] = (changeCounter, writer, otherAt)
         }
     }

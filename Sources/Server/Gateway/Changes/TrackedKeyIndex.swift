@@ -25,7 +25,7 @@ struct TrackedKeyIndex {
 
     /// Stops tracking the key for all clients, and returns the clients that tracked it.
     mutating func removeAllClients(of key: Key) -> Set<UInt64> {
-        let clients: Set<UInt64> = clientsByKey.removeValue(forKey: key) ?? []
+        let clients = clientsByKey.removeValue(forKey: key) ?? []
         for client in clients { keysByClient[client]?.remove(key) }
         return clients
     }

@@ -53,8 +53,8 @@ struct SlotMap {
 
     /// The text of the reply to `CLUSTER INFO`.
     var clusterInfoText: String {
-        let serves: Bool = topology.memberForThisNode.canServeClients
-        let servedCount: Int = serves ? HashSlot.count : 0
+        let serves = topology.memberForThisNode.canServeClients
+        let servedCount = serves ? HashSlot.count : 0
         let numbers: [(String, Int)] = [
             ("slots_assigned", HashSlot.count), ("slots_ok", servedCount), ("slots_pfail", 0), ("slots_fail", HashSlot.count - servedCount),
             ("known_nodes", members.count), ("size", 1), ("current_epoch", reportedConfigEpoch), ("my_epoch", reportedConfigEpoch),
@@ -79,11 +79,11 @@ struct SlotMap {
     private func endpoint(of member: Member) -> String { "\(member.clientAddress.host):\(member.clientAddress.port)" }
 
     private func clusterNodesLine(of member: Member) -> String {
-        let isOwn: Bool = member.node == topology.memberForThisNode.node
-        var flags: [String] = isOwn ? ["myself"] : []
+        let isOwn = member.node == topology.memberForThisNode.node
+        var flags = isOwn ? ["myself"] : []
         flags.append(isPrimary(member) ? "master" : "slave")
         if !isReportedOnline(member) { flags.append("fail") }
-        var words: [String] = [member.id, "\(endpoint(of: member))@\(member.node.peer.port)", flags.joined(separator: ",")]
+        var words = [member.id, "\(endpoint(of: member))@\(member.node.peer.port)", flags.joined(separator: ",")]
         words.append(isPrimary(member) ? "-" : topology.primary.id)
         // The two zeros are the times of the last ping and pong.
         words.append("0 0 \(reportedConfigEpoch)")

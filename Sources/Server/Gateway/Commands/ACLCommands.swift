@@ -93,7 +93,7 @@ enum ACLCommands {
             guard (0..<arguments.count).reduce(0, { $0 + arguments[$1].count + 1 }) <= 64 << 10 else {
                 throw RequestError("ERR a change of users may have 65536 bytes: split it")
             }
-            let request: UsersRequest = try request(arguments)
+            let request = try request(arguments)
             return .replyFromAllLoops { reply in gateway.service.administer(.nodeWide(.changeUsers(request))) { reply(Reply($0)) } }
         }
     }

@@ -76,7 +76,7 @@ enum ClusterCommands {
 
     private static func replicasSubcommand(_ name: String, since: String) -> CommandSpecification {
         subcommand(name, arity: 3, flags: [.admin, .stale], since: since, "Describes all nodes but the primary.") { cluster, arguments in
-            let id: String = arguments.prefix(2)
+            let id = arguments.prefix(2)
             return .reply(cluster.replyFromCurrentSlotMap { $0.clusterReplicasReply(of: id) })
         }
     }

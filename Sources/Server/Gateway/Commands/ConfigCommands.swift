@@ -54,7 +54,7 @@ enum ConfigCommands {
     /// real settings: they have the fixed values with which a Redis would behave like Decree.
     private static func configNamesAndValues(of gateway: Gateway) -> [(String, String)] {
         let settings = gateway.settings
-        let socket: UnixSocket? = gateway.options.sentinel?.ownNode.socket
+        let socket = gateway.options.sentinel?.ownNode.socket
         return [
             ("appendonly", "yes"),
             ("cluster-enabled", settings.clusterMode == .emulated ? "yes" : "no"),

@@ -38,7 +38,7 @@ enum DecreeCommands {
         ) { arguments, _, _ in
             if arguments.isWord(2, "END"), arguments.count == 4 { return .administration(.findLastChosenSlot(shard: arguments.text(3))) }
             guard arguments.isWord(2, "READ"), arguments.count == 5 else { throw RequestError.syntax }
-            let slot: Int64 = try arguments.number(at: 4)
+            let slot = try arguments.number(at: 4)
             guard slot > 0 else { throw RequestError.notAnInteger }
             return .administration(.readLog(shard: arguments.text(3), from: UInt64(slot)))
         },

@@ -99,12 +99,12 @@ enum FunctionCommands {
     {
         func text(_ name: Bytes) -> String { String(decoding: name, as: UTF8.self) }
         let names = Set<Bytes>(loaded.map(\.name))
-        let existing: [FunctionLibrary] = stored.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
+        let existing = stored.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
         if policy == .append, let library = existing.first(where: { names.contains($0.name) }) {
             return isRestore ? "ERR Library \(text(library.name)) already exists" : "ERR Library '\(text(library.name))' already exists"
         }
         let taken = Set<String>(existing.filter { !names.contains($0.name) }.flatMap(\.functions).map { text($0.name).lowercased() })
-        let functions: [String] = loaded.flatMap(\.functions).map { text($0.name) }
+        let functions = loaded.flatMap(\.functions).map { text($0.name) }
         return functions.first { taken.contains($0.lowercased()) }.map { "ERR Function \($0) already exists" }
     }
 
@@ -155,7 +155,7 @@ enum FunctionCommands {
         if let libraries = LibraryDump.decode(arguments.copy(2)) {
             return .loadLibraries(libraries.map(\.source), policy, repliesWithName: false)
         }
-        let sources: [Bytes] = try DumpPayload.librarySources(in: arguments.copy(2), bytesMax: gateway.limits.commandBytesMax)
+        let sources = try DumpPayload.librarySources(in: arguments.copy(2), bytesMax: gateway.limits.commandBytesMax)
         return .loadLibraries(sources, policy, repliesWithName: false)
     }
 }

@@ -67,8 +67,8 @@ enum IntrospectionCommands {
         guard command.acceptsArgumentCount(request.count) else {
             throw RequestError("ERR Invalid number of arguments specified for command")
         }
-        let named: CommandSpecification = try CommandTable.command(of: request) ?? command
-        let used: RequestKeys = named.usedKeys(request)
+        let named = try CommandTable.command(of: request) ?? command
+        let used = named.usedKeys(request)
         // A command with a key count, such as `EVAL`, may name zero keys, so an empty list is no error for it.
         guard !used.uses.isEmpty || named.keys.runs.contains(where: \.isCounted) else {
             throw RequestError("ERR The command has no key arguments")

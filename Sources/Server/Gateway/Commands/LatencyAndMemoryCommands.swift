@@ -76,7 +76,7 @@ enum LatencyAndMemoryCommands {
     }
 
     private static func latencyDoctorText(_ events: LatencyEvents, _ gateway: Gateway) -> String {
-        let threshold: Int = gateway.options.slowLog.latencyMonitorThresholdMilliseconds
+        let threshold = gateway.options.slowLog.latencyMonitorThresholdMilliseconds
         guard !events.samples.isEmpty else {
             return threshold == 0
                 ? "Nothing is measured. CONFIG SET latency-monitor-threshold MILLISECONDS begins that.\n"
@@ -121,8 +121,8 @@ enum LatencyAndMemoryCommands {
                         func number(_ name: String) -> Int {
                             sections.lazy.flatMap(\.fields).first { $0.0 == name }.flatMap { Int($0.1) } ?? 0
                         }
-                        let memory: ClientMemoryTotals = gateway.shared.clientMemory
-                        let clients: Int = memory.incompleteRequestBytes + memory.requestLimit.usedBytes + memory.unsentReplyBytes
+                        let memory = gateway.shared.clientMemory
+                        let clients = memory.incompleteRequestBytes + memory.requestLimit.usedBytes + memory.unsentReplyBytes
                         completion(reply((number("used_memory_peak"), number("used_memory"), clients, Int(counts.keyCount))))
                     }
                 }

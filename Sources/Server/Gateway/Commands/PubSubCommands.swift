@@ -98,7 +98,7 @@ enum PubSubCommands {
 
     /// Returns the reply to `PUBSUB <CHANNELS | SHARDCHANNELS> [pattern]`, `PUBSUB <NUMSUB | SHARDNUMSUB> [channel …]` or `PUBSUB NUMPAT`.
     static func pubSubSubcommandReply(to arguments: Arguments, _ shared: SharedGatewayState) -> Reply {
-        let name: String = arguments.text(1).lowercased()
+        let name = arguments.text(1).lowercased()
         let kind: SubscriptionKind = name.hasPrefix("shard") ? .shardChannel : .channel
         if name == "numpat" { return .integer(Int64(shared.clients.withLock { $0.subscriptions.topicCount(of: .pattern) })) }
         if name.hasSuffix("numsub") {
@@ -108,7 +108,7 @@ enum PubSubCommands {
                 })
         }
         guard arguments.count <= 3 else { return .error(RequestError.syntax.text) }
-        let names: [Bytes] = shared.clients.withLock { $0.subscriptions.subscribedTopicNames(of: kind) }
+        let names = shared.clients.withLock { $0.subscriptions.subscribedTopicNames(of: kind) }
         return .array((arguments.count == 3 ? names.filter(Glob(arguments.copy(2)).matches) : names).map { .bulk($0) })
     }
 

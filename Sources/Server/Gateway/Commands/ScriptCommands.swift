@@ -43,8 +43,8 @@ enum ScriptCommands {
             makeTransactionStep: recordScriptLoadInTransaction
         ) { arguments, _, gateway in
             guard let engine = gateway.scripts.engine else { return .error("ERR this node runs no scripts") }
-            let source: Bytes = arguments.copy(2)
-            let hash: Bytes = SHA1.hexadecimal(source)
+            let source = arguments.copy(2)
+            let hash = SHA1.hexadecimal(source)
             // Hold the client's next request until the script is compiled and cached, since it may be an `EVALSHA` of this script.
             return .replyFromAllLoops { reply in
                 engine.compile(source, hash: hash, on: gateway.eventLoop).assumeIsolated().whenSuccess { error in
@@ -117,10 +117,10 @@ enum ScriptCommands {
                 hash: hash, text: gateway.scripts.cache.source(of: hash) ?? client.transaction?.loadedScriptsByHash[hash])
         }
         guard let text = source.text else { throw .noScript }
-        let keys: [Key] = try gateway.databaseQualifiedKeys(arguments, 3..<3 + call.keyCount, in: client.databaseForNextRequest)
-        let command: Bytes = reference.isReadOnly ? readOnlyEvalshaName : evalshaName
-        let wordBytes: Int = command.count + source.hash.count + arguments.dropFirst(2).byteCount
-        let byteCount: Int = text.count + wordBytes + 3 * arguments.count
+        let keys = try gateway.databaseQualifiedKeys(arguments, 3..<3 + call.keyCount, in: client.databaseForNextRequest)
+        let command = reference.isReadOnly ? readOnlyEvalshaName : evalshaName
+        let wordBytes = command.count + source.hash.count + arguments.dropFirst(2).byteCount
+        let byteCount = text.count + wordBytes + 3 * arguments.count
         let bound = gateway.limits.commandBytesMax
         guard byteCount <= bound else {
             throw RequestError(limit: "ERR a script's call of \(byteCount) bytes is over the limit of \(bound)")

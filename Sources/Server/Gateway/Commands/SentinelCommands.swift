@@ -25,7 +25,7 @@ enum SentinelCommands {
 
     private static let subcommands: [CommandSpecification] = [
         topologySubcommand("ckquorum", about: .nothing, "Says whether this node serves.") { topology, _ in
-            let count: Int = topology.members(except: topology.memberForThisNode.node).count(where: \.isAlive) + 1
+            let count = topology.members(except: topology.memberForThisNode.node).count(where: \.isAlive) + 1
             return topology.memberForThisNode.canServeClients
                 ? .simple("OK \(count) usable Sentinels. This node reaches a majority")
                 : .error("NOQUORUM \(count) usable Sentinels. This node reaches no majority or not all shards, or stops")
@@ -103,8 +103,8 @@ enum SentinelCommands {
     }
 
     private static func sentinelMasterReply(_ topology: ClientTopology) -> Reply {
-        let count: Int = topology.replicas.count
-        let quorum: Int = (count + 1) / 2 + 1
+        let count = topology.replicas.count
+        let quorum = (count + 1) / 2 + 1
         let fields: Fields = [
             ("flags", "master"), ("num-slaves", "\(count)"), ("num-other-sentinels", "\(count)"), ("quorum", "\(quorum)"),
             ("config-epoch", "\(topology.primaryAssignmentEpoch)"),
@@ -115,7 +115,7 @@ enum SentinelCommands {
     }
 
     private static func replicasReply(_ topology: ClientTopology) -> Reply {
-        let primary: Address = topology.primary.clientAddress
+        let primary = topology.primary.clientAddress
         return .array(
             topology.replicas.map { member -> Reply in
                 let fields: Fields = [
@@ -147,7 +147,7 @@ enum SentinelCommands {
     private static func nodeDescriptionReply(_ member: ClientTopology.Member, named name: String, at address: Address, _ more: Fields)
         -> Reply
     {
-        let fields: Fields = [("name", name), ("ip", address.host), ("port", String(address.port)), ("runid", member.id)]
+        let fields = [("name", name), ("ip", address.host), ("port", String(address.port)), ("runid", member.id)]
         return .map((fields + more).flatMap { [.text($0), .text($1)] })
     }
 }

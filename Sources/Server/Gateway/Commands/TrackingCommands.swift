@@ -76,7 +76,7 @@ enum TrackingCommands {
         var isBroadcast = false
         var isOptIn = false
         var isOptOut = false
-        var ignoresOwnWrites: Bool = false
+        var ignoresOwnWrites = false
         var index = 3
         while index < arguments.count {
             if arguments.isWord(index, "REDIRECT"), index + 1 < arguments.count {

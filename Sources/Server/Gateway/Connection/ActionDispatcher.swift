@@ -50,7 +50,7 @@ struct ActionDispatcher {
         where handler.pipelineOrder.orderingOfCommandsInFlight == .mutation && handler.pipelineOrder.mayInterleaveReadsWithWrites:
             return beginCommand(.mutation, as: .other) { _ in handler.pipelineOrder.holdBack(publication) }
         case .publish(let publication):
-            let wasHolding: Bool = replies.holdPushesAndGetWasHolding()
+            let wasHolding = replies.holdPushesAndGetWasHolding()
             defer { if !wasHolding { replies.releasePushes() } }
             return answerNow(orderedAs: .query) { [.integer(Int64(gateway.publishAndCountReceivers(publication)))] }
         // Subscribe only after all earlier commands are answered. Otherwise a RESP2 client could mistake a published message for the reply
@@ -60,7 +60,7 @@ struct ActionDispatcher {
         case .watch(let keys): return TransactionExecutor(handler: handler).watch(keys, self)
         case .executeTransaction(let transaction): return TransactionExecutor(handler: handler).execute(transaction, self)
         case .procedure(let request):
-            let procedure: Procedure = makeProcedure(request)
+            let procedure = makeProcedure(request)
             return beginCommand(pipelineOrdering(of: procedure), as: .script) { run(PendingScript(procedure, $0)) }
         case .loadLibraries(let sources, let policy, let answersName):
             // Later commands wait for this one, since a write could otherwise overtake it while the libraries are being compiled.
@@ -120,7 +120,7 @@ struct ActionDispatcher {
             if client.tracking != nil {
                 replies.owedReplies.attachTrackingState(CommandTrackingState(writing: mutation, client, gateway), of: sequence)
             }
-            let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.recordNoLoopWrite(mutation, client) : nil
+            let ownKey = client.tracking?.ignoresOwnWrites == true ? gateway.recordNoLoopWrite(mutation, client) : nil
             sender.execute(.command(.mutation(mutation)), sequence) { [handler] reply in
                 if let ownKey, let client = handler.client { handler.gateway.noLoopWriteEnded(ownKey, reply, client) }
                 handler.commandCompleted(sequence, reply, isQuery: false)
@@ -147,7 +147,7 @@ struct ActionDispatcher {
     }
 
     private func collectKeys(matching pattern: [UInt8], in database: Database, _ sequence: Int) {
-        let isWanted: () -> Bool = { [handler] in handler.isOpen }
+        let isWanted = { [handler] in handler.isOpen }
         let collection = KeysCommandScan(
             gateway: gateway, pattern: pattern, in: database, allowsStaleLocalReads: client.readsFromLocalReplica,
             isReplyStillWanted: isWanted
@@ -166,7 +166,7 @@ struct ActionDispatcher {
     }
 
     private func answerWhenGathered(_ gathered: GatheredReply) {
-        let sequence: Int = replies.reserveReplySlot(client.protocolVersion)
+        let sequence = replies.reserveReplySlot(client.protocolVersion)
         replies.holdRequests(until: sequence)
         // This bypasses the memory limit on replies, since `INFO` has to work when memory is short.
         gathered.completion = { [handler] in handler.storeReply(sequence, .fromGateway($0)) }

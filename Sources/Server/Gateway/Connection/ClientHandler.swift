@@ -139,7 +139,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         gateway.loop.takePosted()
-        var bytes: ByteBuffer = unwrapInboundIn(data)
+        var bytes = unwrapInboundIn(data)
         gateway.counters.inputBytes += UInt64(bytes.readableBytes)
         guard !flowControl.hasStoppedTakingRequests else { return noteIgnoredInput() }
         if let relay { return relay.send(bytes) }
@@ -159,7 +159,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         if flowControl.throttleIfAllRepliesWereBusy() { gateway.scheduler.throttle(self) }
         // If other connections are active too, postpone sending the replies until the event loop has read from them all. That batches the
         // sends, each of which wakes a client and costs more than answering a `GET`.
-        let isAlone: Bool = gateway.scheduler.recordReadAndCheckIfConsecutive(by: self)
+        let isAlone = gateway.scheduler.recordReadAndCheckIfConsecutive(by: self)
         if replies.output.isEmpty || isAlone { processRequestsAndReplies() } else { scheduleProcessing() }
     }
 
@@ -248,9 +248,9 @@ package final class ClientHandler: ChannelDuplexHandler {
         reader.currentRequest.startedAt = gateway.eventLoop.now
         flowControl.beginRequestBatch()
         let dispatcher = ActionDispatcher(handler: self, client: interpreter.client)
-        let reads: InlineReadPath = inlineReads
+        let reads = inlineReads
         reads.discardLeaseCheck()
-        var isWaiting: Bool = waitingRequests.actionWaitingToStart != nil
+        var isWaiting = waitingRequests.actionWaitingToStart != nil
         requests: repeat {
             let limit: ClientFlowControl.PauseReason? = flowControl.reasonToPause(
                 awaitsEarlierCommands: isWaiting && pipelineOrder.inFlightCommandCount > 0, owedReplies: replies.owedReplies.count)
@@ -320,7 +320,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     private var isReplyBacklogTooLarge: Bool {
-        let bytes: Int = replies.unsentBytes + expectedReplyBytes
+        let bytes = replies.unsentBytes + expectedReplyBytes
         guard bytes > NodeWideMemoryLimit.exemptBytesPerClient else { return false }
         updateMemoryAccount()
         return !nodeMemoryTotals.replyLimit.mayClientBufferMore(bufferedBytes: bytes, clientCount: gateway.connectedClientCount)
@@ -413,7 +413,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         }
         if case .fromCommandService(.failed(.busy)) = answer { flowControl.countBusyReply() }
         pipelineOrder.commandCompleted()
-        let byteCount: Int = answer.byteCount
+        let byteCount = answer.byteCount
         updateReplySizeEstimates(byteCount, isQuery: isQuery)
         storeReply(sequence, answer, byteCount, isQuery: isQuery)
     }
@@ -439,7 +439,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         // Answer "too large" and not `-BUSY`, which would invite a retry. A reply of this size could fit only if the node had no other
         // client.
         guard byteCount <= nodeMemoryTotals.replyLimit.bytesMax else {
-            let text: String = "a reply of \(byteCount) bytes is over the limit of \(nodeMemoryTotals.replyLimit.bytesMax): ask for less"
+            let text = "a reply of \(byteCount) bytes is over the limit of \(nodeMemoryTotals.replyLimit.bytesMax): ask for less"
             return storeReply(sequence, .fromCommandService(.failed(.tooLarge(text))))
         }
         let text: String =
@@ -483,7 +483,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard isOpen, !flowControl.hasStoppedTakingRequests, relay == nil else { return }
         if replies.unsentBytes + message.readableBytes > NodeWideMemoryLimit.exemptBytesPerClient {
             updateMemoryAccount()
-            let isWithinLimit: Bool = replies.unsentBytes + message.readableBytes <= gateway.limits.subscriberBacklogBytesMax
+            let isWithinLimit = replies.unsentBytes + message.readableBytes <= gateway.limits.subscriberBacklogBytesMax
             guard isWithinLimit, hasMemoryForReply(byteCount: message.readableBytes) else { return disconnectSlowSubscriber() }
         }
         replies.push(message)
@@ -541,8 +541,8 @@ package final class ClientHandler: ChannelDuplexHandler {
             // Keep a client that reads no replies only if it is still sending. If the gateway itself stopped reading the socket, the client
             // had no chance to send, so it counts as sending. Neither helps if memory is still too short for the gateway to go on with this
             // client.
-            let isHeldBack: Bool = flowControl.pauseReason == .replyBacklog && isReplyBacklogTooLarge && !mayReadFromSocket
-            let isSending: Bool = (stalledClientTimer.hasClientSentInput || isSocketReadDeferred) && !isHeldBack
+            let isHeldBack = flowControl.pauseReason == .replyBacklog && isReplyBacklogTooLarge && !mayReadFromSocket
+            let isSending = (stalledClientTimer.hasClientSentInput || isSocketReadDeferred) && !isHeldBack
             guard isTaking || isSending else { return disconnectForUnreadReplies(context) }
             startStalledClientTimer(context)
             scheduleProcessing()

@@ -87,7 +87,7 @@ struct CommandSender {
     }
 
     private func sendReadsThroughLog(_ all: ArraySlice<PipelineOrder.HeldRead>) {
-        var rest: ArraySlice<PipelineOrder.HeldRead> = all
+        var rest = all
         while let first = rest.first?.query.keys.first {
             let group = rest.prefix(PipelineOrder.readsPerLogEntryMax).prefix {
                 service.shardPlacement(of: [first] + $0.query.keys.all) == .oneShard
@@ -183,7 +183,7 @@ struct CommandSender {
     }
 
     private func handleReply(_ reply: ServiceReply, for script: PendingScript) {
-        let hasStrayed: Bool = reply == .procedureNeedsOtherShard
+        let hasStrayed = reply == .procedureNeedsOtherShard
         if service.shardCount > 1, case .outcome = reply {
             for name in script.procedure.scriptHashesAndFunctionNames {
                 gateway.scripts.runHistory.update(name) { $0.usesOnlyOneShard = $0.usesOnlyOneShard != false && !hasStrayed }
@@ -210,7 +210,7 @@ struct CommandSender {
         if let reads = answer.reads {
             handler.replies.owedReplies.unansweredSlot(script.replySequence)?.trackingState?.keysReadByScript = reads.keys
         }
-        let wasHolding: Bool = handler.replies.holdPushesAndGetWasHolding()
+        let wasHolding = handler.replies.holdPushesAndGetWasHolding()
         defer { if !wasHolding { handler.replies.releasePushes() } }
         handler.pipelineOrder.readReplySizeEstimate.recordReplySize(answer.reply.count)
         let steps = script.transactionSteps(of: answer)

@@ -13,7 +13,7 @@ struct ConnectionMemoryAccount {
     /// Updates the node-wide memory totals with this connection's current usage. Returns true if that has freed enough memory to wake the
     /// connections that wait for it.
     mutating func reportAndCheckIfFreed(_ held: ClientMemoryUsage, to memory: ClientMemoryTotals) -> Bool {
-        let earlier: ClientMemoryUsage = exchange(&lastReportedUsage, with: held)
+        let earlier = exchange(&lastReportedUsage, with: held)
         return memory.updateAndCheckIfFreed(held, replacing: earlier)
     }
 }

@@ -48,10 +48,10 @@ final class InlineReadPath {
         } else {
             keyBuffer.withUnsafeMutableBytes { $0.copyMemory(from: argument) }
         }
-        let key: Key = client.database.stored(keyBuffer)
+        let key = client.database.stored(keyBuffer)
         gateway.service.updateCachedLeaseCheck(of: key, &lastLeaseCheck)
         guard let table = lastLeaseCheck?.readableTable else { return false }
-        let version: ProtocolVersion = client.protocolVersion
+        let version = client.protocolVersion
         return table.withStringValue(of: key) { value in
             gateway.counters.countKeyspaceLookup(isHit: value != nil)
             lastReplyByteCount = value?.count ?? 0
@@ -77,7 +77,7 @@ final class InlineReadPath {
         lastReplyByteCount = ServiceReply.outcome(outcome).byteCount
         guard fitsInOutput(lastReplyByteCount) else { return false }
         gateway.counters.countHitOrMiss(of: outcome)
-        let reply: Reply = form.reply(to: outcome)
+        let reply = form.reply(to: outcome)
         if case .error(let text) = reply {
             gateway.latencyRecorder.countErrorReply(text.utf8, command: client.lastCommand?.statisticsIndex)
         }

@@ -31,7 +31,7 @@ final class NodeRelay: ChannelDuplexHandler {
     /// Connects to the other node, and then answers the `DECREE RELAY` request. `sequence` is the position of that reply. A failure closes
     /// the client's connection, since its input may already hold requests that are meant for the other node.
     static func open(to address: Address, for client: ClientHandler, _ sequence: Int) {
-        let shared: SharedGatewayState = client.gateway.shared
+        let shared = client.gateway.shared
         func fail(_ text: String) {
             shared.relayedConnectionCount.subtract(1, ordering: .relaxed)
             client.commandCompleted(sequence, withGatewayReply: .error(text))

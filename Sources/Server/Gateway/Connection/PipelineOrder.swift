@@ -260,7 +260,7 @@ package struct PipelineOrder {
         }
         guard !heldReads.isEmpty else { return nil }
         guard inFlightCommandCount == heldReads.count else {
-            let followsWrite: Bool = inFlightCommandCount > heldReads.count + inFlightLoggedReadCount
+            let followsWrite = inFlightCommandCount > heldReads.count + inFlightLoggedReadCount
             return followsWrite && heldReads.count <= Self.readsPerLogEntryMax ? takeReadOrScriptInstruction() : nil
         }
         orderingOfCommandsInFlight = .query

@@ -61,7 +61,7 @@ final class RequestReader {
                 gateway.counters.protocolErrors += 1
                 return .action(.replyAndClose(.error("ERR Protocol error: \(error.text)")))
             }
-            let byteCount: Int = scanner.position
+            let byteCount = scanner.position
             if byteCount >= gateway.limits.requestBytesMinForOffload, beginParsingOnWorker(for: interpreter.client, handler) {
                 return .incompleteOrBeingParsed
             }
@@ -89,11 +89,11 @@ final class RequestReader {
     private func interpret(_ arguments: Arguments, byteCount: Int, _ interpreter: CommandInterpreter, _ handler: ClientHandler)
         -> NextRequest
     {
-        let client: ClientState = interpreter.client
+        let client = interpreter.client
         currentRequest.countWorkUnits(of: arguments, byteCount: byteCount, isInTransaction: client.transaction != nil)
         client.lastRequestAt = currentRequest.startedAt
-        let reads: InlineReadPath = handler.inlineReads
-        let action: Action? = interpreter.interpret(arguments, parsed: parsedLongRequest.take(), inlineReads: reads)
+        let reads = handler.inlineReads
+        let action = interpreter.interpret(arguments, parsed: parsedLongRequest.take(), inlineReads: reads)
         if gateway.hasMonitors, client.lastCommand?.flags.contains(.admin) == false { gateway.sendToMonitors(arguments, of: client) }
         guard let action else {
             currentRequest.startedAt = gateway.latencyRecorder.recordInlineReplyReturningNow(

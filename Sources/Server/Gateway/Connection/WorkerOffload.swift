@@ -37,9 +37,9 @@ struct WorkerOffload {
         else {
             return false
         }
-        let parser: CommandParser = gateway.parser
-        let database: Database = client.database
-        let encodings: EncodingBounds = gateway.options.encodingThresholds
+        let parser = gateway.parser
+        let database = client.database
+        let encodings = gateway.options.encodingThresholds
         let parse: @Sendable () -> WorkerParseResult = {
             withArguments { arguments in
                 WorkerParseResult { () throws(RequestError) in try parser.parse(command, arguments, in: database, encodings: encodings) }
@@ -50,8 +50,8 @@ struct WorkerOffload {
     }
 
     func encode(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot, completion: @escaping (ByteBuffer) -> Void) {
-        let form: ReplyForm = slot.replyForm
-        let version: ProtocolVersion = slot.protocolVersion
+        let form = slot.replyForm
+        let version = slot.protocolVersion
         let encode: @Sendable () -> ByteBuffer = {
             var bytes = ByteBuffer()
             bytes.write(answer, in: form, as: version)
@@ -82,7 +82,7 @@ extension Outcome {
         case .integers(let numbers): return numbers.count
         case .page(_, let keys): return keys.count
         case .items(let parts), .transaction(let parts?):
-            var count: Int = parts.count
+            var count = parts.count
             for part in parts {
                 guard count < limit else { break }
                 count += part.itemCount(upTo: limit - count)

@@ -41,7 +41,7 @@ final class ServerInfo {
     /// Calls `completion` with the text of the requested sections, whose names must be in lower case. An empty set selects the default
     /// sections, which are all but the per-command statistics.
     func buildInfoText(of sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
-        let showsKeys: Bool = sections.isEmpty || !sections.isDisjoint(with: ["keyspace", "default", "all", "everything"])
+        let showsKeys = sections.isEmpty || !sections.isDisjoint(with: ["keyspace", "default", "all", "everything"])
         guard showsKeys else { return gatherStatisticsAndFormat(sections, gateway, completion: completion) }
         countKeys(gateway) { [self] _ in gatherStatisticsAndFormat(sections, gateway, completion: completion) }
     }
@@ -121,7 +121,7 @@ final class ServerInfo {
     }
 
     private func serverFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
-        let uptime: Int64 = (gateway.eventLoop.now - startedAt).nanoseconds / 1_000_000_000
+        let uptime = (gateway.eventLoop.now - startedAt).nanoseconds / 1_000_000_000
         return [
             ("redis_version", Gateway.redisVersion), ("decree_version", decreeVersion),
             ("redis_mode", gateway.settings.clusterMode.redisName),
@@ -131,8 +131,8 @@ final class ServerInfo {
     }
 
     private func clientFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
-        let memory: ClientMemoryTotals = gateway.shared.clientMemory
-        let blocked: [(keys: [[UInt8]], awaitsGroup: Bool)] = loops.flatMap(\.blockedClients)
+        let memory = gateway.shared.clientMemory
+        let blocked = loops.flatMap(\.blockedClients)
         let numbers: [(String, Int)] = [
             ("connected_clients", gateway.connectedClientCount), ("maxclients", gateway.options.clientsMax),
             ("blocked_clients", blocked.count),
@@ -152,20 +152,20 @@ final class ServerInfo {
     /// Agents older than Redis 7.4 skip a line with a fourth value, so `keys_with_volatile_items` is added only once some hash field has
     /// had a TTL.
     private func keyspaceFields(_ shared: SharedGatewayState) -> Fields {
-        let counts: KeyCounts = shared.keyCounts.withLock { $0 }
+        let counts = shared.keyCounts.withLock { $0 }
         if counts.entries.contains(where: { $0.hashesWithExpiringFields > 0 }) {
             shared.hasSeenHashFieldTTLs.store(true, ordering: .relaxed)
         }
-        let showsHashes: Bool = shared.hasSeenHashFieldTTLs.load(ordering: .relaxed)
+        let showsHashes = shared.hasSeenHashFieldTTLs.load(ordering: .relaxed)
         return counts.entries.enumerated().filter { $1.keys > 0 }.map { number, entry in
-            let ofKeys: String = "keys=\(entry.keys),expires=\(entry.expiringKeys),avg_ttl=\(entry.averageTTL)"
+            let ofKeys = "keys=\(entry.keys),expires=\(entry.expiringKeys),avg_ttl=\(entry.averageTTL)"
             return ("db\(number)", showsHashes ? "\(ofKeys),keys_with_volatile_items=\(entry.hashesWithExpiringFields)" : ofKeys)
         }
     }
 
     private func statisticsFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
-        let counters: GatewayCounters = loops.reduce(into: GatewayCounters()) { $0.add($1.counters) }
-        let uptime: TimeAmount = gateway.eventLoop.now - startedAt
+        let counters = loops.reduce(into: GatewayCounters()) { $0.add($1.counters) }
+        let uptime = gateway.eventLoop.now - startedAt
         let traffic: TrafficRate = gateway.shared.trafficRate.withLock { rate in
             rate.update(counters, uptime: uptime)
             return rate

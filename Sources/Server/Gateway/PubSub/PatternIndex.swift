@@ -16,8 +16,8 @@ struct PatternIndex {
     /// pattern's literal prefix or suffix, whichever is longer, since a longer key matches fewer channels.
     private mutating func withIndexForLongerAffix(_ pattern: Bytes, _ body: (inout PatternsByPrefix, Glob, Bytes) -> Void) {
         let glob = Glob(pattern)
-        let prefix: Bytes = glob.literalPrefix
-        let suffix: Bytes = glob.reversedLiteralSuffix
+        let prefix = glob.literalPrefix
+        let suffix = glob.reversedLiteralSuffix
         if prefix.count >= suffix.count { body(&patternsByPrefix, glob, prefix) } else { body(&patternsByReversedSuffix, glob, suffix) }
     }
 
@@ -38,13 +38,13 @@ private struct PatternsByPrefix {
     private var prefixCountsByLength: [Int] = Array(repeating: 0, count: prefixBytesMax + 1)
 
     mutating func insert(_ pattern: Bytes, _ glob: Glob, literalPrefix literal: Bytes) {
-        let start: ArraySlice<UInt8> = literal.prefix(Self.prefixBytesMax)
+        let start = literal.prefix(Self.prefixBytesMax)
         if patterns[start] == nil { prefixCountsByLength[start.count] += 1 }
         patterns[start, default: [:]][pattern] = glob
     }
 
     mutating func remove(_ pattern: Bytes, literalPrefix literal: Bytes) {
-        let start: ArraySlice<UInt8> = literal.prefix(Self.prefixBytesMax)
+        let start = literal.prefix(Self.prefixBytesMax)
         patterns[start]?[pattern] = nil
         guard patterns[start]?.isEmpty == true else { return }
         patterns[start] = nil
@@ -54,7 +54,7 @@ private struct PatternsByPrefix {
 
     func patterns(matching channel: Bytes, lookupKey start: @autoclosure () -> Bytes) -> [Bytes] {
         guard !patterns.isEmpty else { return [] }
-        let start: Bytes = start()
+        let start = start()
         var found: [Bytes] = []
         for length in 0...min(start.count, Self.prefixBytesMax) where prefixCountsByLength[length] > 0 {
             for (pattern, glob) in patterns[start[..<length]] ?? [:] where glob.matches(channel) { found.append(pattern) }

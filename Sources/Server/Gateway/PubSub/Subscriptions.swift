@@ -111,11 +111,11 @@ struct Subscriptions {
 
     private mutating func updateSubscribers(_ topic: Topic, _ change: (inout Subscribers) -> Void) {
         // Remove the entry while changing it, so that its set of clients is uniquely referenced and is not copied.
-        var subscribers: Subscribers = subscribersByKindAndName[topic.kind]?.removeValue(forKey: topic.name) ?? Subscribers()
-        let wasUsed: Bool = subscribers.count > 0
-        let localBefore: Int = subscribers.localClientIDs.count
+        var subscribers = subscribersByKindAndName[topic.kind]?.removeValue(forKey: topic.name) ?? Subscribers()
+        let wasUsed = subscribers.count > 0
+        let localBefore = subscribers.localClientIDs.count
         change(&subscribers)
-        let isUsed: Bool = subscribers.count > 0
+        let isUsed = subscribers.count > 0
         if isUsed { subscribersByKindAndName[topic.kind, default: [:]][topic.name] = subscribers }
         if topic.kind == .pattern, isUsed != wasUsed {
             if isUsed { patternIndex.insert(topic.name) } else { patternIndex.remove(topic.name) }

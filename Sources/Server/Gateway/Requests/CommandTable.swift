@@ -22,7 +22,7 @@ enum CommandTable {
         var table: [(name: PackedCommandName, command: CommandSpecification)?] = Array(repeating: nil, count: bucketCount)
         for command in all {
             guard let name = PackedCommandName(command.name) else { continue }
-            var bucket: Int = name.commandTableHash % bucketCount
+            var bucket = name.commandTableHash % bucketCount
             while table[bucket] != nil { bucket = (bucket + 1) % bucketCount }
             table[bucket] = (name, command)
         }
@@ -32,7 +32,7 @@ enum CommandTable {
     static func find(_ bytes: UnsafeRawBufferPointer) -> CommandSpecification? { PackedCommandName(bytes).flatMap(find) }
 
     private static func find(_ name: PackedCommandName) -> CommandSpecification? {
-        var bucket: Int = name.commandTableHash % bucketCount
+        var bucket = name.commandTableHash % bucketCount
         while let entry = byName[bucket] {
             if entry.name == name { return entry.command }
             bucket = (bucket + 1) % bucketCount

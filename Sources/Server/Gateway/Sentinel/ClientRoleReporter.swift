@@ -80,7 +80,7 @@ struct ClientRoleReporter {
     /// The address of the client's primary, if this node is to tell the client that it is a replica of that one. Nil if it calls itself the
     /// primary.
     private var primaryIfPosingAsReplica: Address? {
-        let audience: String = replicaRoleLeaseKey(forStackExchangeRedis: client.usesStackExchangeRedis)
+        let audience = replicaRoleLeaseKey(forStackExchangeRedis: client.usesStackExchangeRedis)
         guard client.listenerKind == .client, gateway.shared.sentinel.withLock({ $0.roleAndPinLeaseExpiries[audience] != nil }),
             let topology = gateway.sentinelEmulation.currentTopology(for: client), topology.primary.node != topology.memberForThisNode.node
         else { return nil }
@@ -92,7 +92,7 @@ struct ClientRoleReporter {
             return body(primaryIfPosingAsReplica)
         }
         gateway.sentinelEmulation.whenNodeHasStarted {
-            let primary: Address? = primaryIfPosingAsReplica
+            let primary = primaryIfPosingAsReplica
             client.sentinelState.wasToldNodeIsReplica = primary != nil
             body(primary)
         }
@@ -100,7 +100,7 @@ struct ClientRoleReporter {
 
     private static func rewritingRoleInInfoText(_ text: String, asReplicaOf primary: Address?) -> String {
         guard let primary else { return text }
-        let lines: String = "role:slave\r\nmaster_host:\(primary.host)\r\nmaster_port:\(primary.port)\r\nmaster_link_status:up"
+        let lines = "role:slave\r\nmaster_host:\(primary.host)\r\nmaster_port:\(primary.port)\r\nmaster_link_status:up"
         return text.replacing("\r\nrole:master", with: "\r\n" + lines)
     }
 }

@@ -48,7 +48,7 @@ struct ClientTopology {
     }
 
     func member(_ node: NodeDescription) -> Member {
-        let serves: Bool = clusterView.servingNodes.contains(node.id)
+        let serves = clusterView.servingNodes.contains(node.id)
         return Member(
             node: node, canServeClients: serves, isAlive: serves || clusterView.reachablePeers.contains(node.id),
             clusterName: clusterView.clusterName,
@@ -61,7 +61,7 @@ extension SentinelClusterView {
     /// Returns the name by which all nodes identify the client's machine. A loopback address would mean a different machine at each node,
     /// so it is replaced by this node's own host.
     func clientHostAddress(of client: ClientState) -> String {
-        let host: String = Address.host(of: client.remoteAddress)
+        let host = Address.host(of: client.remoteAddress)
         guard host == "127.0.0.1" || host == "::1" else { return host.contains(":") ? "[\(host)]" : host }
         return ownNode.peer.isLoopbackOrWildcard ? "127.0.0.1" : ownNode.peer.host
     }

@@ -60,11 +60,11 @@ struct NodeHealth {
     /// peer silent.
     mutating func updateClusterView(after seen: ReachabilitySample, now: NIODeadline) -> SentinelClusterView {
         recordReachablePeers(seen.reachablePeers, now: now)
-        let current: [Report] = seen.reachablePeers.compactMap { peerReports[$0] }
+        let current = seen.reachablePeers.compactMap { peerReports[$0] }
         let older: [NodeID] = peerReachableSince.filter { peerReports[$0.key] == nil && now - $0.value >= Self.firstPeerReportTimeout }.map(
             \.key)
         peersOnOlderRelease = peersOnOlderRelease.union(older).subtracting(peerReports.keys)
-        let isInformed: Bool = current.count + older.count == seen.reachablePeers.count
+        let isInformed = current.count + older.count == seen.reachablePeers.count
         consecutiveSamplesWithoutMajority =
             seen.reachesMajority && (isInformed || isConnectedToMajority) ? 0 : consecutiveSamplesWithoutMajority.map { $0 + 1 }
         majorityLostAt = isConnectedToMajority ? nil : majorityLostAt ?? now
@@ -79,14 +79,14 @@ struct NodeHealth {
         let vouched: [NodeID] = current.flatMap(\.servingNodes).filter {
             $0 != seen.ownNode.id && peerReports[$0]?.canReporterServeClients != false
         }
-        let peers: Set<NodeID> = direct.union(vouched)
+        let peers = direct.union(vouched)
         if isConnectedToMajority, !seen.isNodeShuttingDown,
             now - (reachesFewerShardsThanPeerSince ?? now) < Self.unreachableShardsFailoverDelay
         {
             direct.insert(seen.ownNode.id)
         }
         ownReport = Report(reportingNode: seen.ownNode.id, unreachableShardCount: seen.unreachableShardCount, servingNodes: direct)
-        let serving: Set<NodeID> = direct.union(peers).union(exchange(&servingPeersAtLastSample, with: peers))
+        let serving = direct.union(peers).union(exchange(&servingPeersAtLastSample, with: peers))
         return SentinelClusterView(
             clusterName: seen.cluster.name, ownNode: seen.ownNode, nodes: seen.cluster.nodes, reachablePeers: seen.reachablePeers,
             peersOnOlderRelease: peersOnOlderRelease,
@@ -114,13 +114,13 @@ struct NodeHealth {
     /// the unreachable peers. If there are more of those than a majority needs, some may be dead, so the guess changes every few seconds.
     private func guessNodesInMajorityPartition(_ seen: ReachabilitySample, now: NIODeadline) -> [NodeDescription] {
         guard let lostAt = majorityLostAt else { return [] }
-        let majority: Int = seen.cluster.nodes.count / 2 + 1
-        let peers: [NodeDescription] = seen.cluster.nodes.sortedNearestFirst(from: seen.ownNode).filter { $0.id != seen.ownNode.id }
-        let silent: [NodeDescription] = peers.filter { !seen.reachablePeers.contains($0.id) }
+        let majority = seen.cluster.nodes.count / 2 + 1
+        let peers = seen.cluster.nodes.sortedNearestFirst(from: seen.ownNode).filter { $0.id != seen.ownNode.id }
+        let silent = peers.filter { !seen.reachablePeers.contains($0.id) }
         let recent: [NodeDescription] = silent.filter {
             peerLastReachedAt[$0.id].map { lostAt - $0 <= Self.partitionDetectionWindow } ?? false
         }
-        let candidates: [NodeDescription] = recent.count >= majority ? recent : recent + silent.filter { !recent.contains($0) }
+        let candidates = recent.count >= majority ? recent : recent + silent.filter { !recent.contains($0) }
         let round = Int((now - lostAt).nanoseconds / Self.primaryGuessRotationInterval.nanoseconds)
         guard candidates.count > majority, round > 0 else { return candidates }
         // After the first rotation interval, return a single candidate, a different one in each interval. That also moves clients away from

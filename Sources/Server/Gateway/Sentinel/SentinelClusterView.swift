@@ -48,8 +48,8 @@ struct SentinelClusterView: Hashable, Sendable {
 extension [NodeDescription] {
     /// Returns the nodes ordered by distance from the node `home`: that node, then the rest of its datacenter, then all others.
     func sortedNearestFirst(from home: NodeDescription?) -> [NodeDescription] {
-        let near: [NodeDescription] = filter { $0.datacenter == home?.datacenter }
-        let far: [NodeDescription] = filter { $0.datacenter != home?.datacenter }
+        let near = filter { $0.datacenter == home?.datacenter }
+        let far = filter { $0.datacenter != home?.datacenter }
         return near.filter { $0 == home } + near.filter { $0 != home } + far
     }
 }

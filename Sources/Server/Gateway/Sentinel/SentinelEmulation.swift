@@ -65,8 +65,8 @@ package struct SentinelEmulation {
     /// Runs `body` once the other nodes have had time to learn the primary and roles that this node has chosen for the client's machine. A
     /// client may ask all Sentinels together, and should get the same answer from each.
     func afterPeerPropagationDelay(for client: ClientState, _ body: @escaping () -> Void) {
-        let host: String = gateway.options.sentinel?.clientHostAddress(of: client) ?? ""
-        let time: NIODeadline? = gateway.shared.sentinel.withLock { $0.clientHosts.entriesByHost[host]?.repliesDelayedUntil }
+        let host = gateway.options.sentinel?.clientHostAddress(of: client) ?? ""
+        let time = gateway.shared.sentinel.withLock { $0.clientHosts.entriesByHost[host]?.repliesDelayedUntil }
         guard let time, time > gateway.eventLoop.now else { return body() }
         gateway.eventLoop.assumeIsolated().scheduleTask(deadline: time, body)
     }
@@ -78,11 +78,11 @@ package struct SentinelEmulation {
             state -> (Value, SentinelClusterView?, SentinelClusterView?, SentinelState.PendingNotifications) in
             state.now = gateway.eventLoop.now
             state.wallClockMicroseconds = gateway.wallClockMicroseconds()
-            let before: SentinelClusterView? = state.view
-            let value: Value = body(&state)
+            let before = state.view
+            let value = body(&state)
             return (value, before, state.view, exchange(&state.pendingNotifications, with: SentinelState.PendingNotifications()))
         }
-        let bytes: Bytes = effects.messageToPeers.bytes
+        let bytes = effects.messageToPeers.bytes
         if !bytes.isEmpty { gateway.broadcast(NodeNotice.sentinelStateUpdate.makeBroadcast(bytes)) }
         if after != before {
             gateway.shared.options.withLock { $0.sentinel = after }
@@ -99,7 +99,7 @@ package struct SentinelEmulation {
     /// Returns a `READONLY` error if this node can't serve requests, the client uses Sentinel, and its command needs other nodes. Otherwise
     /// returns nil. Libraries react to this error by asking a Sentinel again, since a demoted Redis primary sends it too.
     func errorIfClientMustFailOver(for action: Action, from client: ClientState) -> Action? {
-        var needsCluster: Bool = action.mayReadOrWriteData
+        var needsCluster = action.mayReadOrWriteData
         if case .changeSubscriptions(.subscribe(let names), _) = action { needsCluster = !names.allSatisfy(Self.isSentinelChannel) }
         guard needsCluster, mustFailOverToAnotherNode(client) else { return nil }
         return .replyAndClose(
@@ -122,8 +122,8 @@ package struct SentinelEmulation {
             } else if ClientRoleReporter(gateway, client).isReportedRoleOutdated {
                 handler.closeGracefully()
             } else if client.isSubscriber {
-                let host: String = events.viewAfterChange.clientHostAddress(of: client)
-                let assignment: PrimaryAssignment? = gateway.shared.sentinel.withLock { $0.clientHosts[host] }
+                let host = events.viewAfterChange.clientHostAddress(of: client)
+                let assignment = gateway.shared.sentinel.withLock { $0.clientHosts[host] }
                 for message in events.messages(for: client, assignment) { handler.push(message) }
             }
         }

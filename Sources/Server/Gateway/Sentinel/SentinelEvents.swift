@@ -58,8 +58,8 @@ struct SentinelEvents: Sendable {
     /// once as a Sentinel. These events make the Lettuce library refresh its lists of both.
     private func sdownEvents(of member: ClientTopology.Member, _ topology: ClientTopology) -> [Event] {
         guard member.canServeClients != viewBeforeChange.servingNodes.contains(member.node.id) else { return [] }
-        let channel: String = member.canServeClients ? "-sdown" : "+sdown"
-        let primary: String = "@ \(viewAfterChange.clusterName) \(Self.hostAndPort(topology.primary.clientAddress))"
+        let channel = member.canServeClients ? "-sdown" : "+sdown"
+        let primary = "@ \(viewAfterChange.clusterName) \(Self.hostAndPort(topology.primary.clientAddress))"
         return [
             (channel, "slave \(member.clientAddress) \(Self.hostAndPort(member.clientAddress)) \(primary)"),
             (channel, "sentinel \(member.id) \(Self.hostAndPort(member.sentinelAddress)) \(primary)"),

@@ -24,7 +24,7 @@ struct SentinelMessage {
     }
 
     var bytes: [UInt8] {
-        var words: [String] = renewedLeaseKeys.map { "roles,\($0)" }
+        var words = renewedLeaseKeys.map { "roles,\($0)" }
         for (host, assignment) in clientHostPrimaries {
             words.append(host)
             guard let assignment else { continue }

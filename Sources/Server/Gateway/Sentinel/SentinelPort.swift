@@ -12,7 +12,7 @@ enum SentinelPort {
 
     /// Returns nil if the command may run on the Sentinel port. Otherwise returns what to do instead: send an error, or disconnect.
     static func refusalIfUnsupportedOrCutOff(for command: CommandSpecification, _ gateway: Gateway) -> Action? {
-        let name: Substring = command.name.prefix { $0 != "|" }
+        let name = command.name.prefix { $0 != "|" }
         guard allowedCommands.contains(name) else {
             return .error("ERR unknown command '\(name)' at a Sentinel: send it to the client port, \(gateway.clientPortAddress.port)")
         }
@@ -28,7 +28,7 @@ enum SentinelPort {
 
     static func infoText(_ sections: Set<String>, _ client: ClientState, _ gateway: Gateway) -> String {
         guard let topology = gateway.sentinelEmulation.currentTopology(for: client) else { return "" }
-        let count: Int = topology.replicas.count
+        let count = topology.replicas.count
         let server: [String] = [
             "redis_version:\(Gateway.redisVersion)", "redis_mode:sentinel", "run_id:\(topology.memberForThisNode.id)",
             "tcp_port:\(topology.memberForThisNode.sentinelAddress.port)",
@@ -37,7 +37,7 @@ enum SentinelPort {
             "sentinel_masters:1", "sentinel_tilt:0",
             "master0:name=\(topology.clusterName),status=ok,address=\(topology.primary.clientAddress),slaves=\(count),sentinels=\(count + 1)",
         ]
-        let showsAll: Bool = sections.isEmpty || !sections.isDisjoint(with: ["default", "all", "everything"])
+        let showsAll = sections.isEmpty || !sections.isDisjoint(with: ["default", "all", "everything"])
         var parts: [String] = []
         for (name, lines) in [("Server", server), ("Sentinel", sentinel)] where showsAll || sections.contains(name.lowercased()) {
             parts.append("# \(name)\r\n\(lines.joined(separator: "\r\n"))\r\n")

@@ -50,8 +50,8 @@ struct SentinelState {
     /// Takes a new sample of what this node can reach, replaces the failed primaries of client hosts, and queues messages for the peers.
     /// Returns true if it is time for open Sentinel connections to renew their hosts' leases.
     mutating func recordSampleReturningRenewalDue(_ seen: ReachabilitySample) -> Bool {
-        let formerReport: NodeHealth.Report? = health.ownReport
-        let next: SentinelClusterView = health.updateClusterView(after: seen, now: now)
+        let formerReport = health.ownReport
+        let next = health.updateClusterView(after: seen, now: now)
         if !next.reachablePeers.isSubset(of: view?.reachablePeers ?? []) { needsFullStateBroadcast = true }
         // When a broken link between two nodes is first detected, broadcast the whole state. From now on this node forwards updates around
         // that link, but earlier ones may have been lost on it.
@@ -61,7 +61,7 @@ struct SentinelState {
         if next != view { needsCheckForFailedPrimaries = true }
         if next.canReassignPrimaries, needsCheckForFailedPrimaries { replaceFailedPrimaries(next) }
         view = next
-        let isDue: Bool = now >= nextHealthReportAt
+        let isDue = now >= nextHealthReportAt
         if isDue { nextHealthReportAt = now + Self.healthReportInterval }
         // Without a majority, let no lease of a client host expire, because renewals from other nodes can't arrive. On expiry, this node
         // would wrongly tell that host that it is a primary instead of a replica.
@@ -84,7 +84,7 @@ struct SentinelState {
         // If the peer's health report is new, send this node's own report again. The peer may have discarded that one while the two were
         // disconnected.
         if let report = message.healthReport, health.recordReportIfChanged(report) { needsHealthReportBroadcast = true }
-        let passesOn: Bool = health.seesBrokenLinkBetweenNodes
+        let passesOn = health.seesBrokenLinkBetweenNodes
         for (host, assignment) in message.clientHostPrimaries {
             clientHosts.updateEntry(host) { _ in }
             guard let assignment else { continue }
@@ -156,7 +156,7 @@ struct SentinelState {
         needsCheckForFailedPrimaries = false
         for (host, entry) in clientHosts.entriesByHost {
             guard let assignment = entry.primaryAssignment, !view.servingNodes.contains(assignment.primaryNode) else { continue }
-            let hasJustFailed: Bool = self.view?.servingNodes.contains(assignment.primaryNode) ?? false
+            let hasJustFailed = self.view?.servingNodes.contains(assignment.primaryNode) ?? false
             if !hasJustFailed, now < entry.primaryAssignedAt + Self.newPrimaryFailoverDelay {
                 needsCheckForFailedPrimaries = true
             } else if let node = view.nearestServingNode(to: assignment.preferredNode) {

@@ -72,7 +72,7 @@ struct ClientDirectory {
         var count = 0
         for (pattern, subscribers) in subscriptions.matchingSubscribers(of: publication.topic) {
             count += subscribers.count
-            var clients: Set<UInt64> = subscribers.localClientIDs
+            var clients = subscribers.localClientIDs
             if let time { clients = clients.filter { subscriptions.wasSubscriber($0, at: time) } }
             guard !clients.isEmpty else { continue }
             let words: [Bytes] =

@@ -40,7 +40,7 @@ extension Gateway {
         case .invalidation(let keys, let id, let isRedirected):
             guard let handler = handlersByClientID[id], let client = handler.client else { return }
             if client.protocolVersion == .resp3 {
-                let send: () -> Void = { handler.push(.invalidation(of: keys)) }
+                let send = { handler.push(.invalidation(of: keys)) }
                 if !isRedirected, handler.waitingRequests.blockedCommand?.tryDeferInvalidation(of: keys, send: send) == true { return }
                 if isRedirected || handler.replies.owedReplies.oldestSlotTrackingState?.tryDeferInvalidation(of: keys) != true { send() }
             } else if isRedirected, client.subscriptions[.channel]?.contains(Self.invalidationChannel) ?? false {

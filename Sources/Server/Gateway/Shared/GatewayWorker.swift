@@ -34,7 +34,7 @@ package final class GatewayWorker: Sendable {
         let waiting = NIOLoopBoundBox<((Value) -> Void)?>(completion, eventLoop: eventLoop)
         pendingJobCount.add(1, ordering: .relaxed)
         execute(eventLoop) { [self] in
-            let value: Value = work()
+            let value = work()
             eventLoop.execute { waiting.value.take()?(value) }
             pendingJobCount.subtract(1, ordering: .relaxed)
         }

@@ -28,7 +28,7 @@ package struct CommandLatencyMetrics: Hashable, Sendable {
 
     package mutating func add(nanoseconds: Int64, _ kind: CommandLatencyClass, shard: Int?) {
         // If the shard has been removed since the command began, its histogram is gone. Count the command with those that have no shard.
-        let own: Int = histogramIndex(of: kind, shard)
+        let own = histogramIndex(of: kind, shard)
         histograms[own < histograms.count ? own : histogramIndex(of: kind, nil)].add(nanoseconds: nanoseconds)
     }
 

@@ -11,7 +11,7 @@ struct CommandRateEstimator {
 
     mutating func countCommand(at now: NIODeadline) {
         if now - windowStart >= Self.windowDuration {
-            let isNext: Bool = now - windowStart < Self.windowDuration * 2
+            let isNext = now - windowStart < Self.windowDuration * 2
             windowStart = isNext ? windowStart + Self.windowDuration : now
             commandsInPreviousWindow = isNext ? commandsInCurrentWindow : 0
             commandsInCurrentWindow = 0

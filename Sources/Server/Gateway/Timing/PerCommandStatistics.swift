@@ -28,7 +28,7 @@ struct PerCommandStatistics {
 
     mutating func recordCall(latencyNanoseconds nanoseconds: Int64, commandIndex command: Int) {
         addToCallCounters(latencyNanoseconds: nanoseconds, commandIndex: command, count: 1)
-        let power: Int = Int64.bitWidth - (max(nanoseconds - 1, 0) / 1000).leadingZeroBitCount
+        let power = Int64.bitWidth - (max(nanoseconds - 1, 0) / 1000).leadingZeroBitCount
         latencyBuckets[command * Self.bucketsPerCommand + min(power, Self.bucketsPerCommand - 1)] += 1
     }
 
@@ -114,10 +114,10 @@ struct PerCommandStatistics {
     /// Returns a percentile of the command's latency: the time within which the fraction `share` of its calls was answered. The value is
     /// interpolated within its bucket.
     private func latencyPercentileMicroseconds(fraction share: Double, command: Int) -> Double {
-        var rank: Double = share * Double(countersByCommand[command].calls)
+        var rank = share * Double(countersByCommand[command].calls)
         for power in 0..<Self.bucketsPerCommand {
             let count = Double(latencyBuckets[command * Self.bucketsPerCommand + power])
-            let upperBound: Int = 1 << power
+            let upperBound = 1 << power
             if rank <= count { return Double(upperBound) / 2 * (1 + rank / count) }
             rank -= count
         }

@@ -30,14 +30,14 @@ final class SlowLogRequestBuffer {
     func removeAll() { usedBytes = 0 }
 
     func storeTruncatedCopy(_ arguments: Arguments) -> RequestHandle {
-        let start: Int = usedBytes
-        let shown: Range<Int> = 0..<min(arguments.count, Self.keptArgumentsMax)
+        let start = usedBytes
+        let shown = 0..<min(arguments.count, Self.keptArgumentsMax)
         usedBytes = shown.reduce(start) { $0 + 4 + min(arguments[$1].count, Self.keptBytesPerArgumentMax) }
         if bytes.count < usedBytes { bytes += [UInt8](repeating: 0, count: usedBytes) }
         bytes.withUnsafeMutableBytes { buffer in
-            var position: Int = start
+            var position = start
             for index in shown {
-                let argument: UnsafeRawBufferPointer = arguments[index]
+                let argument = arguments[index]
                 let beginning = UnsafeRawBufferPointer(rebasing: argument.prefix(Self.keptBytesPerArgumentMax))
                 buffer.storeBytes(of: UInt32(argument.count), toByteOffset: position, as: UInt32.self)
                 UnsafeMutableRawBufferPointer(rebasing: buffer[(position + 4)...]).copyMemory(from: beginning)

@@ -11,7 +11,7 @@ struct TrafficRate {
     private var uptimeAtLastSample: TimeAmount = .zero
 
     mutating func update(_ counters: GatewayCounters, uptime: TimeAmount) {
-        let interval: TimeAmount = uptime - uptimeAtLastSample
+        let interval = uptime - uptimeAtLastSample
         guard interval >= Self.samplingIntervalMin else { return }
         let seconds = Double(interval.nanoseconds) / 1e9
         // A counter below its earlier value was reset by `CONFIG RESETSTAT`, so all its bytes are new.

@@ -49,11 +49,11 @@ struct TransactionBuilder {
         let copy = CopiedArguments(arguments)
         switch command.scriptRole {
         case .evaluate(let reference)?:
-            let request: ProcedureRequest = try ScriptCommands.makeScriptExecutionRequest(arguments, reference, client, gateway)
+            let request = try ScriptCommands.makeScriptExecutionRequest(arguments, reference, client, gateway)
             try checkEveryKeyBelongsToAShard(request.keys)
             client.transaction?.append(request, sentAs: copy)
         case .callFunction?:
-            let keys: [Key] = try FunctionCommands.storageKeysOfFunctionCall(arguments, client, gateway)
+            let keys = try FunctionCommands.storageKeysOfFunctionCall(arguments, client, gateway)
             try checkEveryKeyBelongsToAShard(keys)
             client.transaction?.append(copy, keys: keys, isScript: true)
         case .select?:
@@ -68,7 +68,7 @@ struct TransactionBuilder {
     private func appendOrdinaryCommand(_ command: CommandSpecification, _ arguments: Arguments, _ copy: CopiedArguments)
         throws(RequestError)
     {
-        let parsed: ParsedCommand? = try parse(command, arguments, in: client.databaseForNextRequest)
+        let parsed = try parse(command, arguments, in: client.databaseForNextRequest)
         if case .keyspace? = parsed { client.transaction?.hasKeyspaceWideCommand = true }
         if (parsed?.operation as? Flush) != nil { client.transaction?.hasKeyspaceWideCommand = true }
         if case .keyspace(let read, _, _)? = parsed, needsProcedure(read) {
@@ -111,7 +111,7 @@ struct TransactionBuilder {
     ) {
         let ping = CopiedArguments([Bytes("PING".utf8)])
         if let error = request.argumentError { return (ping, .reply(.error(error.text))) }
-        let role: ScriptRole? = request.arguments.with { (try? CommandTable.command(of: $0))?.scriptRole }
+        let role = request.arguments.with { (try? CommandTable.command(of: $0))?.scriptRole }
         switch role {
         case nil, .node: return (ping, .keylessCommand(request.arguments))
         case .select: return (request.arguments, .keylessCommand(request.arguments))

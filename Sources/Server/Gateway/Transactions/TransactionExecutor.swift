@@ -16,8 +16,8 @@ struct TransactionExecutor {
     func watch(_ keys: [[UInt8]], _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
         // Later commands wait for `WATCH`. Otherwise a later read could return a value that is older than the version that `WATCH` records.
         dispatcher.beginCommand(.barrier, as: .read, .ok) { sequence in
-            let client: ClientState = dispatcher.client
-            let number: Int = client.watchGeneration
+            let client = dispatcher.client
+            let number = client.watchGeneration
             gateway.service.execute(.command(.query(.modifiedSlots(keys: keys)))) { [handler] reply in
                 guard case .outcome(.integers(let slots)) = reply, slots.count == keys.count else {
                     return handler.commandCompleted(sequence, .fromCommandService(reply), isQuery: true)
@@ -32,21 +32,21 @@ struct TransactionExecutor {
     /// Starts `EXEC`. A transaction that only reads is ordered with the writes around it like any other read.
     func execute(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
         guard let interpreter = handler.interpreter else { return .closeAfterReplies }
-        let client: ClientState = dispatcher.client
+        let client = dispatcher.client
         let steps: [QueuedTransaction.ExecStep] =
             queued.mustRunAsProcedure ? [] : queued.requests.map(interpreter.transactionBuilder.execStep)
-        let commands: [Command] = steps.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
-        let concernsAllShards: Bool = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
+        let commands = steps.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
+        let concernsAllShards = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
         // The leader runs the transaction as a procedure if it contains scripts. The same goes for a read of the whole keyspace with
         // several shards, since only a procedure can list the keys of all shards.
         if queued.mustRunAsProcedure || (concernsAllShards && commands.contains { $0.write == nil && $0.concernsAllKeys }) {
             return runAsProcedure(queued, dispatcher)
         }
-        let writes: Bool = commands.contains { $0.write != nil }
-        let isPlain: Bool = !steps.contains(where: \.runsAfterCommit)
-        let watched: [WatchedKey] = client.watchedKeyVersions
+        let writes = commands.contains { $0.write != nil }
+        let isPlain = !steps.contains(where: \.runsAfterCommit)
+        let watched = client.watchedKeyVersions
         var keys: [Key] { queued.keys + watched.map(\.key) }
-        let isLogged: Bool = writes || (isPlain && handler.sender.shouldSendReadThroughLog(of: keys))
+        let isLogged = writes || (isPlain && handler.sender.shouldSendReadThroughLog(of: keys))
         // A transaction that subscribes waits for all earlier commands. Otherwise a RESP2 client could mistake a published message for the
         // reply to one of them.
         let mustWait: Bool =
@@ -64,7 +64,7 @@ struct TransactionExecutor {
             if steps.contains(where: \.isKeylessCommand) { handler.replies.holdRequests(until: sequence) }
             let transaction = Transaction(conditions: watched, commands: commands)
             if client.tracking != nil {
-                let read: [Key] = interpreter.transactionBuilder.keysRead(by: queued)
+                let read = interpreter.transactionBuilder.keysRead(by: queued)
                 handler.replies.owedReplies.attachTrackingState(
                     CommandTrackingState(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
             }
@@ -80,25 +80,25 @@ struct TransactionExecutor {
     }
 
     private func runAsProcedure(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
-        let client: ClientState = dispatcher.client
+        let client = dispatcher.client
         let requests: [(words: CopiedArguments, own: QueuedTransaction.ExecStep?)] = queued.requests.map(
             TransactionBuilder.splitIntoLeaderAndGatewayParts)
-        let own: [QueuedTransaction.ExecStep?] = requests.map(\.own)
-        let keys: [Key] = queued.keys + client.watchedKeyVersions.map(\.key)
-        let isLocal: Bool = gateway.service.shardPlacement(of: queued.keys) == .oneShard
+        let own = requests.map(\.own)
+        let keys = queued.keys + client.watchedKeyVersions.map(\.key)
+        let isLocal = gateway.service.shardPlacement(of: queued.keys) == .oneShard
         var procedure = Procedure(
             watched: client.watchedKeyVersions, requests: requests.map(\.words),
             sources: queued.scriptSources, database: client.database, isTransaction: true,
             replyVersion: UInt8(client.protocolVersion.rawValue),
             keys: isLocal ? queued.keys.prefix(1) + client.watchedKeyVersions.map(\.key) : keys, user: client.userNameForACLChecks)
         procedure.needsFourthLevel = queued.needsFeatureLevel4
-        let mustWait: Bool = queued.hasSubscribeCommand || gateway.service.shardCount > 1 && queued.hasKeyspaceWideCommand
+        let mustWait = queued.hasSubscribeCommand || gateway.service.shardCount > 1 && queued.hasKeyspaceWideCommand
         return dispatcher.beginCommand(
             mustWait ? .barrier : dispatcher.pipelineOrdering(of: procedure), as: queued.mustRunAsProcedure ? .script : .write, .transaction
         ) { sequence in
             if queued.hasSubscribeCommand { handler.replies.holdPushes(until: sequence) }
             client.unwatch()
-            let hasGatewaySteps: Bool = own.contains { $0 != nil }
+            let hasGatewaySteps = own.contains { $0 != nil }
             if hasGatewaySteps { handler.replies.holdRequests(until: sequence) }
             dispatcher.run(PendingScript(procedure, sequence, stepsAfterCommit: hasGatewaySteps ? own : nil))
         }
@@ -108,7 +108,7 @@ struct TransactionExecutor {
         guard case .outcome(.transaction(let outcomes?)) = reply, let interpreter = handler.interpreter else {
             return handler.commandCompleted(sequence, reply, isQuery: isQuery)
         }
-        let wasHolding: Bool = handler.replies.holdPushesAndGetWasHolding()
+        let wasHolding = handler.replies.holdPushesAndGetWasHolding()
         defer { if !wasHolding { handler.replies.releasePushes() } }
         var missing: [(index: Int, reply: GatheredReply)] = []
         // The requests without keys run now, after the commit.
@@ -129,8 +129,8 @@ struct TransactionExecutor {
             handler.commandCompleted(sequence, .transaction(outcomes, replies), isQuery: isQuery)
         }
         guard !missing.isEmpty else { return finish(replies) }
-        var all: [QueuedCommandReply] = replies
-        var missingCount: Int = missing.count
+        var all = replies
+        var missingCount = missing.count
         for (index, gathered) in missing {
             gathered.completion = { reply in
                 all[index] = .gatewayReply(reply)

@@ -11,7 +11,7 @@ struct AccessFindings {
 
     /// Checks the users, and each node's certificate. A missing file only gives a note, since it may exist on other machines.
     func ofAllNodes() async -> [CheckFinding] {
-        var findings: [CheckFinding] = ofUsers()
+        var findings = ofUsers()
         if cluster.settings.monitoring == .users, cluster.users == nil {
             findings.append(.note("monitoring: users keeps nobody out while the cluster has no users"))
         }
@@ -21,12 +21,12 @@ struct AccessFindings {
         do throws(ConfigurationProblem) {
             try AccessFiles.refuseSwitchWord(settings.folder, of: "tls", naming: "folder of the certificates", in: configurationPath)
         } catch { return findings + [.problem(.configuration("\(error)"))] }
-        let folder: String = AccessFiles.path(settings.folder, besides: configurationPath)
+        let folder = AccessFiles.path(settings.folder, besides: configurationPath)
         let present: [NodeDescription] = cluster.nodes.filter {
             FileManager.default.isReadableFile(atPath: CertificatePaths(folder: folder, node: $0.name).key)
         }
         for node in present { findings += await of(node) }
-        let absent: [String] = cluster.nodes.filter { !present.contains($0) }.map(\.name)
+        let absent = cluster.nodes.filter { !present.contains($0) }.map(\.name)
         return findings
             + (absent.isEmpty ? [] : [.note("\(folder) has no key of \(NameList.text(absent)) to read: check there, with --node")])
     }
@@ -34,7 +34,7 @@ struct AccessFindings {
     private func ofUsers() -> [CheckFinding] {
         var findings: [CheckFinding] = []
         if case .file(let name)? = cluster.users {
-            let path: String = AccessFiles.path(name, besides: configurationPath)
+            let path = AccessFiles.path(name, besides: configurationPath)
             guard FileManager.default.isReadableFile(atPath: path) || ClusterFile.isSwitchWord(name) else {
                 return [.note("\(path) can't be read here: no node starts without it")]
             }
@@ -57,14 +57,14 @@ struct AccessFindings {
         }
         guard let encryption = files.encryption else { return [] }
         if let refusal = await encryption.refusal() {
-            let text: String = "other nodes refuse \(node.name): \(refusal)"
+            let text = "other nodes refuse \(node.name): \(refusal)"
             return [cluster.nodes.count > 1 ? .problem(.configuration(text)) : .note(text)]
         }
-        let expiry: [String] = StatusDocument.Certificate(encryption.expiry).findings(of: node.name).map { "\($0.text) \($0.advice)" }
+        let expiry = StatusDocument.Certificate(encryption.expiry).findings(of: node.name).map { "\($0.text) \($0.advice)" }
         let clients: String? = encryption.refusalByClients(at: node.client.host).map {
             "clients refuse the certificate of \(node.name): \($0)"
         }
-        let end: String = min(encryption.expiry.own, encryption.expiry.authority ?? .distantFuture).formatted(.iso8601)
+        let end = min(encryption.expiry.own, encryption.expiry.authority ?? .distantFuture).formatted(.iso8601)
         return [.intact("the certificate of \(node.name) is from the authority, and is valid until \(end)")]
             + (expiry + [clients].compactMap(\.self)).map(CheckFinding.note)
     }

@@ -14,7 +14,7 @@ package struct LoginPreview {
         let users: Users
         let sources: [PasswordSource]
         do throws(ConfigurationProblem) {
-            let text: UsersText? = try UsersText(of: cluster, at: configurationPath)
+            let text = try UsersText(of: cluster, at: configurationPath)
             users = try text?.users() ?? .unrestricted
             sources = try text?.passwordSources() ?? []
         } catch { throw .configuration("\(error)") }

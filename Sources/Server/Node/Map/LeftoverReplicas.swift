@@ -19,16 +19,16 @@ struct LeftoverReplicas {
     mutating func due(with configuration: NodeConfiguration) -> Set<ShardID> {
         guard !candidates.isEmpty else { return [] }
         candidates.subtract(Self.groups(of: configuration))
-        let cluster: ClusterDescription = configuration.cluster
+        let cluster = configuration.cluster
         // During a change, `decree apply` decides when a group can do without a replica.
-        let takesSpares: Bool = cluster.settings.replacement == .automatic && configuration.copy?.map.change == nil
+        let takesSpares = cluster.settings.replacement == .automatic && configuration.copy?.map.change == nil
         return takesSpares ? candidates : candidates.intersection(cluster.removedShards.map(\.id))
     }
 
     mutating func removed(_ shard: ShardID) { candidates.remove(shard) }
 
     private static func groups(of configuration: NodeConfiguration) -> Set<ShardID> {
-        let cluster: ClusterDescription = configuration.cluster
+        let cluster = configuration.cluster
         return Set((cluster.shards + [cluster.map]).filter { cluster.nodes(of: $0).contains(configuration.node.id) }.map(\.id))
     }
 }

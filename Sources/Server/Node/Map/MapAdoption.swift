@@ -44,10 +44,10 @@ package struct MapAdoption: Sendable {
     /// Only new groups get a replica here: `decree apply` and `decree replace` add replicas to existing groups. With automatic replacement,
     /// existing groups get one too, since this node may have come back empty, with a file from before they moved here.
     package init(from former: NodeGroups, to cluster: ClusterDescription, at node: NodeID) {
-        var next: NodeGroups = former
+        var next = former
         next.use(cluster)
-        let first: Int = cluster.settings.replacement == .automatic ? 0 : former.all.count
-        let added: [Int] = (first..<next.all.count).filter { !next.isRemoved($0) && cluster.nodes(of: next.all[$0]).contains(node) }
+        let first = cluster.settings.replacement == .automatic ? 0 : former.all.count
+        let added = (first..<next.all.count).filter { !next.isRemoved($0) && cluster.nodes(of: next.all[$0]).contains(node) }
         groups = next
         steps = [.prepare] + added.map(Step.addReplica) + [.route]
     }

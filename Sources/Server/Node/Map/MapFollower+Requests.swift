@@ -76,7 +76,7 @@ extension MapFollower {
     }
 
     private func checkedConfiguration(for sent: ParsedFile) async throws(ExitFailure) -> NodeConfiguration {
-        let next: NodeConfiguration = try configuration.changed(to: sent)
+        let next = try configuration.changed(to: sent)
         try await checkAccess(of: next)
         try await requireUsers(for: next)
         return next

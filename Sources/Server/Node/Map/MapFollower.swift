@@ -93,7 +93,7 @@ actor MapFollower {
             try keep(copy)
         case .ignore: break
         }
-        let lack: String? = await letEmptyShardsBegin(after: map)
+        let lack = await letEmptyShardsBegin(after: map)
         if let lack, lack != failure { parts.log.error("\(lack)") }
         if map.epoch == epoch { failure = lack }
         await users.shardsAreKnown()
@@ -179,14 +179,14 @@ actor MapFollower {
     /// back.
     private func leave(saying witness: String) {
         guard !exchange(&knowsOfRemoval, with: true) else { return }
-        let advice: String = epoch == 0 ? "it waits until decree apply adds it again" : adviceAfterRemoval
+        let advice = epoch == 0 ? "it waits until decree apply adds it again" : adviceAfterRemoval
         parts.log.error("this node has been removed from the cluster, says \(witness): \(advice)")
         if epoch > 0 { end(.stop(reason: "this node has been removed")) }
     }
 
     /// `decree apply` takes a running node's replicas away before it removes the node. `decree recover` does not.
     private var adviceAfterRemoval: String {
-        let directory: String = configuration.directory
+        let directory = configuration.directory
         guard (try? ReplicaPaths.all(in: directory)) != nil else { return "it has no replica of a shard left" }
         return "keep \(directory). After a decree recover it may have acknowledged writes that the cluster lacks: "
             + "decree restore --from \(directory) --config \(configuration.path) --out saved makes a backup of it"

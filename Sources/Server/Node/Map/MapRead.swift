@@ -36,7 +36,7 @@ struct MapRead {
 
     /// `noteBackup` gets the time of the last backup, in milliseconds since 1970, if the reply has it.
     mutating func received(_ reply: ServiceReply, noteBackup: (UInt64) -> Void) throws(ExitFailure) -> Progress {
-        var values: [String: String] = try MapRows.values(of: keys, in: reply)
+        var values = try MapRows.values(of: keys, in: reply)
         switch phase {
         case .head:
             if let time = values[MapRows.backupKey].flatMap({ UInt64($0) }) { noteBackup(time) }

@@ -26,8 +26,8 @@ enum MapRows {
 
     /// A compare-and-swap that changes nothing unless the map is still at the epoch of `former`.
     static func replacement(of former: ClusterMap?, with next: ClusterMap) -> Command {
-        let before: [String: String] = former?.values ?? [:]
-        let after: [String: String] = next.values
+        let before = former?.values ?? [:]
+        let after = next.values
         let commands: [Command] = Set(before.keys).union(after.keys).filter { before[$0] != after[$0] }.sorted().map { name in
             guard let value = after[name] else { return .mutation(.write(DeleteKeys(keys: [Array(name.utf8)]))) }
             return .mutation(.write(SetString(key: Array(name.utf8), value: Array(value.utf8))))
@@ -52,7 +52,7 @@ enum MapRows {
 extension ClusterMap {
     /// The rows that store the map in its group.
     package var values: [String: String] {
-        var values: [String: String] = rows.values
+        var values = rows.values
         values[MapRows.epochKey] = String(epoch)
         values[MapRows.changeKey] = change
         return values

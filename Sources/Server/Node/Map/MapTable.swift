@@ -22,7 +22,7 @@ struct MapTable: Sendable {
     func read() async throws(ExitFailure) -> ClusterMap? {
         var read = MapRead(known: nil, isLocal: false)
         while true {
-            let reply: ServiceReply = await runtime.execute(.map(read.command, isLocal: read.isLocal))
+            let reply = await runtime.execute(.map(read.command, isLocal: read.isLocal))
             if case .done(let map) = try read.received(reply, noteBackup: runtime.facts.noteBackup) { return map }
         }
     }
@@ -69,13 +69,13 @@ struct MapTable: Sendable {
 
     private func set(_ key: String, to value: String) async throws(ExitFailure) {
         let write = SetString(key: Array(key.utf8), value: Array(value.utf8))
-        let reply: ServiceReply = await runtime.execute(.map(.mutation(.write(write)), isLocal: false))
+        let reply = await runtime.execute(.map(.mutation(.write(write)), isLocal: false))
         if case .failed = reply { throw MapRows.failure(reply) }
     }
 
     /// A compare-and-swap of one row. An error says whether the write may have happened.
     func replace(row name: String, _ former: String?, with next: String) async -> Result<Bool, RequestError> {
-        let key: Key = Array(name.utf8)
+        let key = Array(name.utf8)
         let transaction = Transaction(
             conditions: [], expected: [ExpectedRow(key: key, content: former.map { .string(Array($0.utf8)) }, expiresAt: nil)],
             commands: [.mutation(.write(SetString(key: key, value: Array(next.utf8))))])
@@ -88,11 +88,11 @@ struct MapTable: Sendable {
     /// Reports the map once a second, until the task is cancelled. Writes `first` into an empty table.
     func watch(beginningWith first: ClusterMap, found: @Sendable (ClusterMap) -> Void) async {
         var poller = MapPoller(beginningWith: first)
-        var step: MapPoller.Step = poller.poll()
+        var step = poller.poll()
         while true {
             switch step {
             case .execute(let command, let isLocal):
-                let reply: ServiceReply = await runtime.execute(.map(command, isLocal: isLocal))
+                let reply = await runtime.execute(.map(command, isLocal: isLocal))
                 step = poller.received(reply, peerEpoch: await runtime.newestMapEpochOfPeers(), noteBackup: runtime.facts.noteBackup)
             case .pause(let span, let map):
                 if let map { found(map) }

@@ -42,9 +42,9 @@ struct NodeConfiguration: Sendable {
     /// Throws if `next` removes a shard that has a replica here and that the map has not removed yet. Only `decree apply` verifies that a
     /// shard has no keys left.
     func checkRemovals(in next: ClusterDescription) throws(ExitFailure) {
-        let kept: [ShardDescription] = next.removedShards.filter { ReplicaPaths.isReplica("\(directory)/\($0.folder)") }
+        let kept = next.removedShards.filter { ReplicaPaths.isReplica("\(directory)/\($0.folder)") }
         guard !kept.isEmpty else { return }
-        let agreed: [ShardDescription] = (try? copy?.map.rows.cluster(source: "the map"))?.removedShards ?? []
+        let agreed = (try? copy?.map.rows.cluster(source: "the map"))?.removedShards ?? []
         guard let shard = kept.first(where: { shard in !agreed.contains { $0.id == shard.id } }) else { return }
         throw .configuration(
             "\(shard.name) has a replica here, and may have keys: take its removed: out of this node's file, and let decree apply write it")
@@ -103,7 +103,7 @@ struct NodeConfiguration: Sendable {
         // changed after the start.
         let own = try ParsedFile(path: path)
         if own.hasAccess(of: sent) { return next }
-        let lacksUsers: Bool = own.cluster.users != nil && sent.cluster.users == nil
+        let lacksUsers = own.cluster.users != nil && sent.cluster.users == nil
         guard lacksUsers || (own.cluster.encryption != nil && sent.cluster.encryption == nil) else {
             throw .configuration("tls and users change only on the node's own machine: put the new file at \(path) there, and try again")
         }

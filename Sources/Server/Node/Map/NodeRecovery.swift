@@ -25,17 +25,17 @@ package struct NodeRecovery {
 
     /// Builds the new directory and commits the recovery. A failure leaves the directory unchanged.
     func prepare(_ restore: Restore) throws(ExitFailure) -> [String] {
-        let directory: String = configuration.directory
-        let rows: ClusterRows = rowsWithoutOthers
-        let work: String = "\(directory)/\(Self.unfinished)"
-        let map: String = ClusterDescription.mapName
+        let directory = configuration.directory
+        let rows = rowsWithoutOthers
+        let work = "\(directory)/\(Self.unfinished)"
+        let map = ClusterDescription.mapName
         try? FileManager.default.removeItem(atPath: work)
         defer { try? FileManager.default.removeItem(atPath: work) }
         try Self.make(work)
-        let lines: [String] = try restore(directory, try ParsedFile(text: rows.text), configuration.node.name, "\(work)/new")
+        let lines = try restore(directory, try ParsedFile(text: rows.text), configuration.node.name, "\(work)/new")
         try Self.make("\(work)/new/\(map)")
         try Self.make("\(work)/former")
-        let epoch: Int = max(configuration.copy?.map.epoch ?? 0, ClusterMap.firstEpoch) + Self.epochsSkipped
+        let epoch = max(configuration.copy?.map.epoch ?? 0, ClusterMap.firstEpoch) + Self.epochsSkipped
         // The node's own file stays as it is, and names the nodes with which the cluster can grow again.
         try MapCopy(map: ClusterMap(epoch: epoch, rows: rows), file: configuration.file.rows, isRecovered: true).write("\(work)/new")
         try Self.sync("\(work)/new/\(map)")
@@ -44,7 +44,7 @@ package struct NodeRecovery {
     }
 
     private var rowsWithoutOthers: ClusterRows {
-        var rows: ClusterRows = configuration.rows
+        var rows = configuration.rows
         for node in configuration.cluster.nodes where node.id != configuration.node.id { rows.set("nodes/\(node.name)", to: "removed") }
         rows.change(node: configuration.node.name, isDrained: false)
         for key in ["settings/replicas", "settings/placed"] { rows.set(key, to: nil) }
@@ -56,7 +56,7 @@ package struct NodeRecovery {
 
     /// Swaps in the new files if a recovery was committed. Returns the directory that now holds the previous ones.
     static func finish(in directory: String) throws(ExitFailure) -> String? {
-        let ready: String = "\(directory)/\(decided)"
+        let ready = "\(directory)/\(decided)"
         guard ReplicaPaths.hasUnfinishedRecovery(directory) else { return nil }
         let lock: NodeDirectoryLock
         do { lock = try NodeDirectoryLock(directory: directory) } catch { throw ExitFailure(error) }
@@ -71,7 +71,7 @@ package struct NodeRecovery {
         }
         // The slots of the new groups can't be compared with those of a replica that was set aside.
         for path in ReplicaPaths.setAside(in: directory) { try move(path, to: "\(ready)/former/\((path as NSString).lastPathComponent)") }
-        let former: String = "\(directory)/\(formerPrefix)\(WallClock.microseconds() / 1000)"
+        let former = "\(directory)/\(formerPrefix)\(WallClock.microseconds() / 1000)"
         if FileLookup.mayExist("\(ready)/former") { try move("\(ready)/former", to: former) }
         try? FileManager.default.removeItem(atPath: ready)
         return former

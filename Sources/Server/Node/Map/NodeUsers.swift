@@ -103,7 +103,7 @@ actor NodeUsers {
     func watch() async {
         async let _: Void = limitWaitForProtection()
         await useCurrent()
-        var hasRead: Bool = false
+        var hasRead = false
         repeat {
             if hasRead, await refresh(isLocal: true) { continue }
             if await refresh(isLocal: false) { hasRead = true }
@@ -257,18 +257,18 @@ actor NodeUsers {
             guard await !runtime.hasNode(below: .v3) else {
                 return .refused("ERR a node of an earlier release would not know of the change: upgrade all nodes, or edit the users' file")
             }
-            let isUpgrading: Bool = await runtime.hasNode(below: .v4)
+            let isUpgrading = await runtime.hasNode(below: .v4)
             if let stored { await follow(stored) }
             if request == .reloadFromFiles, let refusal = passwordGuard.refusal(ofLoading: files, over: changes.applied(to: files)) {
                 return .refused(refusal)
             }
-            var next: UserChanges = changes
+            var next = changes
             let reply: Reply
             do { reply = try next.apply(request, usersFromFiles: files) } catch { return .refused(error.text) }
             if isUpgrading, case .set(let name, _) = request, let rule = next.ruleUnknownToOlderNodes(for: name) {
                 return .refused("ERR the rule \(rule.prefix(128)) needs decree \(FeatureLevel.v4.release): upgrade all nodes first")
             }
-            let text: String = JSONText.of(next)
+            let text = JSONText.of(next)
             switch await table.replace(row: MapTable.usersKey, stored, with: text) {
             case .failure(let failure): return .refused(failure.text)
             case .success(false): continue

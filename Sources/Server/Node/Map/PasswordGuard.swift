@@ -29,7 +29,7 @@ package struct PasswordGuard: Sendable {
         guard opens(files, over: current) else {
             return current.needsLogin ? refusal(ofRunningWith: files, users: files).map { "ERR \($0)" } : nil
         }
-        let exposed: Address? = cluster.nodes.map { $0.listening(for: $0.client) }.first { !PortCheck.isLoopback($0) }
+        let exposed = cluster.nodes.map { $0.listening(for: $0.client) }.first { !PortCheck.isLoopback($0) }
         return exposed.map {
             "ERR everybody who reaches \($0) could read and write after ACL LOAD: give the user default a password in the files or by "
                 + "DECREE_PASSWORD, or allow that first with ACL SETUSER default on nopass"

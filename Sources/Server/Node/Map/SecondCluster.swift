@@ -15,9 +15,9 @@ struct SecondCluster {
 
     /// Nil if the caller may be a node that is about to be added, or one that was left behind on purpose. `ledgers` are this node's.
     init?(shownBy caller: UnknownCaller, _ configuration: NodeConfiguration, ledgers: [LedgerState]) {
-        let wasMember: Bool = ledgers.contains { $0.configurations.contains { $0.configuration.member(caller.node) != nil } }
+        let wasMember = ledgers.contains { $0.configurations.contains { $0.configuration.member(caller.node) != nil } }
         guard !wasMember, !Self.has(caller.node, configuration.rows) else { return nil }
-        let isAlone: Bool = configuration.cluster.nodes.count == 1
+        let isAlone = configuration.cluster.nodes.count == 1
         if caller.cluster != 0, caller.cluster == caller.ownCluster {
             // A cluster can't grow without its only node, but can without one of several. So a single node's directory must be an old copy.
             guard isAlone else { return nil }
@@ -48,8 +48,8 @@ struct SecondCluster {
     }
 
     var advice: String {
-        let directory: String = configuration.directory
-        let node: String = configuration.node.name
+        let directory = configuration.directory
+        let node = configuration.node.name
         return """
             \(directory) holds a second cluster, and does not serve: a node at \(caller.host) counts \(node) as part of a larger cluster than \
             \(configuration.path) describes. Move \(directory) away, and keep it: it has the writes that it took meanwhile. Then start with \
@@ -63,9 +63,9 @@ struct SecondCluster {
     func mark() throws(ExitFailure) { try OutputFile.write(advice + "\n", to: Self.markPath(configuration.directory)) }
 
     static func checkIsUnmarked(_ directory: String) throws(StorageError) {
-        let path: String = markPath(directory)
+        let path = markPath(directory)
         guard try FileLookup.exists(path) else { return }
-        let advice: Substring? = (try? FileText.read(path))?.split(separator: "\n").first
+        let advice = (try? FileText.read(path))?.split(separator: "\n").first
         throw StorageError(.foreign, advice.map(String.init) ?? "\(path) marks a second cluster: see \"Two clusters\" in docs/running.md")
     }
 

@@ -130,17 +130,17 @@ final class Monitor {
     }
 
     private func verdict(_ success: String, unless select: @escaping @Sendable (Blockers) -> [String]) -> EventLoopFuture<HTTPAnswer> {
-        let lines: EventLoopFuture<[String]> = report().assumeIsolated().flatMap { [self] in check($0) }.nonisolated().map(select)
+        let lines = report().assumeIsolated().flatMap { [self] in check($0) }.nonisolated().map(select)
         return orTimeout(lines.map { $0.isEmpty ? .line(success) : .line($0.joined(separator: "; "), status: 503) })
     }
 
     private func check(_ report: NodeReport) -> EventLoopFuture<Blockers> {
         guard !isStopped else { return eventLoop.makeFailedFuture(ChannelError.eof) }
         if let checked, eventLoop.now < checked.sharedUntil { return checked.future }
-        let doubts: [String: String] = Readiness.doubts(report.status, settings: cluster.settings)
+        let doubts = Readiness.doubts(report.status, settings: cluster.settings)
         let future: EventLoopFuture<Blockers> = runtime.checkReadiness(doubts: doubts).hop(to: eventLoop).assumeIsolated()
             .map { [self] in blockers(report.status, $0) }.nonisolated()
-        let end: NIODeadline = (latest?.askedAt ?? eventLoop.now) + Self.reportAge
+        let end = (latest?.askedAt ?? eventLoop.now) + Self.reportAge
         checked = (future, .distantFuture)
         future.assumeIsolated().whenComplete { [self] _ in checked?.sharedUntil = end }
         return future

@@ -35,7 +35,7 @@ struct MonitoringPort {
 
     /// The port's access rules. Nodes authenticate by certificate instead of by password. Health checks need neither.
     private static func access(_ parts: NodeParts, _ peers: PeerNames) -> HTTPAccess? {
-        let level: ClusterSettings.Monitoring = parts.groups.cluster.settings.monitoring
+        let level = parts.groups.cluster.settings.monitoring
         guard level != .open else { return nil }
         var encrypt: HTTPAccess.Encrypt?
         if let encryption = parts.encryption {

@@ -77,7 +77,7 @@ struct NodeMetrics {
         metrics.counter(
             "decree_commands_failed_total", "Commands without an outcome, by the reason that the client was told.",
             FailureReason.allCases.map { .init(Double(times.failureCountsByReason[$0.rawValue]), ("reason", "\($0)")) })
-        let transactions: TransactionCounts = report.gateway.transactionCounts
+        let transactions = report.gateway.transactionCounts
         metrics.counter(
             "decree_cross_shard_transactions_total", "Transactions across shards that this node has coordinated, by their end.",
             [("committed", transactions.committed), ("read", transactions.succeededReadOnly), ("failed", transactions.failed)].map {

@@ -38,7 +38,7 @@ struct ProcessUsage: Hashable, Sendable {
         ]
         let processor: [(String, String)] = [(RUSAGE_SELF, ""), (RUSAGE_CHILDREN, "_children")].flatMap {
             who, suffix -> [(String, String)] in
-            let used: rusage = resources(of: who.rawValue)
+            let used = resources(of: who.rawValue)
             return [("used_cpu_sys" + suffix, seconds(used.ru_stime)), ("used_cpu_user" + suffix, seconds(used.ru_utime))]
         }
         return [("Server", server), ("Memory", memoryFields), ("CPU", processor)]
@@ -46,9 +46,9 @@ struct ProcessUsage: Hashable, Sendable {
 
     /// Unlike `read`, this does not slow down with the number of open files.
     private static var memoryFields: [(String, String)] {
-        let pageBytes: Int = sysconf(Int32(_SC_PAGESIZE))
-        let residentPages: Int = text("/proc/self/statm")?.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
-        let resident: Int = residentPages * pageBytes
+        let pageBytes = sysconf(Int32(_SC_PAGESIZE))
+        let residentPages = text("/proc/self/statm")?.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
+        let resident = residentPages * pageBytes
         // `redis-cli --stat` takes the first field whose name begins with `used_memory`.
         let sizes: [(String, Int)] = [
             ("used_memory", resident), ("used_memory_rss", resident),
@@ -63,7 +63,7 @@ struct ProcessUsage: Hashable, Sendable {
     }
 
     private static func resources(of who: Int32) -> rusage {
-        var resources: rusage = rusage()
+        var resources = rusage()
         getrusage(who, &resources)
         return resources
     }

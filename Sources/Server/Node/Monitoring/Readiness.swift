@@ -27,7 +27,7 @@ package enum Readiness {
     /// The reasons why the node might not reach each shard's leader, by shard name.
     package static func doubts(_ status: StatusDocument, settings: ClusterSettings) -> [String: String] {
         // A short staleness bound is meant for individual reads. A healthy cluster would exceed it now and then, so allow at least 1 s.
-        let ageMax: Int64 = max(Int64(settings.stalenessMax.milliseconds), 1000)
+        let ageMax = max(Int64(settings.stalenessMax.milliseconds), 1000)
         return status.shards.reduce(into: [:]) { $0[$1.name] = doubt($1, status, ageMax: ageMax) }
     }
 

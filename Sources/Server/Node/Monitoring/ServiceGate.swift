@@ -22,16 +22,16 @@ package struct ServiceGate {
 
     /// Why the node is out of service. Empty if it is in service.
     package mutating func blockers(_ status: StatusDocument, _ gaps: Readiness.Gaps) -> [String] {
-        let groups: [StatusDocument.Shard] = status.shards + [status.map?.replica].compactMap(\.self)
+        let groups = status.shards + [status.map?.replica].compactMap(\.self)
         // No test read covers the map, or a shard whose keys are still in another shard. A non-member never knows a leader.
         let working = Set<String>(groups.filter { $0.leader != nil || $0.role == "stranger" }.map(\.name))
             .subtracting(gaps.shards.map(\.name))
         for name in working { workedAt[name] = status.uptimeSeconds }
-        let connected: [String] = status.peers.filter(\.hasStreams).map(\.node)
+        let connected = status.peers.filter(\.hasStreams).map(\.node)
         awaitedPeers = (awaitedPeers ?? status.peers.map(\.node)).filter { !connected.contains($0) }
 
-        let isInMinority: Bool = 2 * (connected.count + 1) < status.peers.count + 1
-        let isCutOff: Bool = !gaps.shards.isEmpty && (isInMinority || gaps.shards.count == status.shards.count)
+        let isInMinority = 2 * (connected.count + 1) < status.peers.count + 1
+        let isCutOff = !gaps.shards.isEmpty && (isInMinority || gaps.shards.count == status.shards.count)
         if isCutOff || gaps.awaitsUsers {
             awaitedGroups = nil
             return gaps.lines
@@ -49,8 +49,8 @@ package struct ServiceGate {
             guard let lack = Self.lack(of: group, status) else { continue }
             behind.insert(group.name)
             // During an election, which every membership change causes, a group briefly looks lost. A missing vote must still block then.
-            let mayWork: Bool = status.uptimeSeconds - workedAt[group.name, default: 0] < Self.waitSeconds
-            let isVoterOfSilentShard: Bool = gaps.shards.contains { $0.name == group.name } && Self.votes(group, status)
+            let mayWork = status.uptimeSeconds - workedAt[group.name, default: 0] < Self.waitSeconds
+            let isVoterOfSilentShard = gaps.shards.contains { $0.name == group.name } && Self.votes(group, status)
             if mayWork, !isVoterOfSilentShard { blockers.append("\(group.name): \(lack)") }
         }
         if blockers.isEmpty { awaitedGroups = behind }
@@ -62,7 +62,7 @@ package struct ServiceGate {
         guard group.nodes?.contains(status.node) ?? group.hasReplica else { return nil }
         guard group.hasReplica || group.isCheckingTable == true else { return "this node lacks its replica: decree status says what to do" }
         // A witness has no table, so it can't be stale.
-        let isFollowingWitness: Bool = group.isWitness == true && group.leader != nil && group.fetching == nil
+        let isFollowingWitness = group.isWitness == true && group.leader != nil && group.fetching == nil
         if !isFollowingWitness, let doubt = Readiness.doubt(group, status, ageMax: ageMaxMilliseconds) { return doubt }
         return votes(group, status) ? nil : "this replica does not vote yet, or a change of members is under way"
     }

@@ -67,9 +67,9 @@ final class StatusSource: NodeDescriber {
 
     /// The node's fields for `INFO`. The ledgers are reported as Redis's append-only file.
     private func nodeSections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
-        let expired: ExpiredCounts = parts.storage.expiredTotals.counts
-        let ledgerBytes: UInt64 = parts.disk.sizes.replicas.values.reduce(0) { $0 + $1.ledgerBytes + $1.ledgerWALBytes }
-        let canWrite: Bool = document.shards.allSatisfy { $0.hasRoom != false && $0.stall == nil }
+        let expired = parts.storage.expiredTotals.counts
+        let ledgerBytes = parts.disk.sizes.replicas.values.reduce(0) { $0 + $1.ledgerBytes + $1.ledgerWALBytes }
+        let canWrite = document.shards.allSatisfy { $0.hasRoom != false && $0.stall == nil }
         return [
             ("Server", [("run_id", parts.facts.runID)]),
             ("Persistence", [("aof_last_write_status", canWrite ? "ok" : "err"), ("aof_current_size", String(ledgerBytes))]),
@@ -83,7 +83,7 @@ final class StatusSource: NodeDescriber {
         // Report the role as master, since every node accepts writes.
         var replication = [("role", "master"), ("connected_slaves", "0"), ("repl_backlog_active", "0")]
         // Lettuce does not read from a replica whose offset is 0, but even a node without shards can forward reads.
-        let offset: UInt64 = max(document.shards.reduce(0) { $0 + $1.appliedUpTo }, 1)
+        let offset = max(document.shards.reduce(0) { $0 + $1.appliedUpTo }, 1)
         replication.append(("master_repl_offset", String(offset)))
         replication += [("cluster", document.cluster), ("node", document.node), ("datacenter", document.datacenter)]
         for shard in document.shards {
@@ -97,7 +97,7 @@ final class StatusSource: NodeDescriber {
             replication.append((shard.name, fields.joined(separator: ",")))
         }
         for peer in document.peers { replication.append(("peer_\(peer.node)", peer.path)) }
-        let forwarded: Int = document.shards.compactMap(\.forwardedReadCount).reduce(0, +)
+        let forwarded = document.shards.compactMap(\.forwardedReadCount).reduce(0, +)
         return ProcessUsage.sections + [("Replication", replication), ("Stats", [("forwarded_reads", String(forwarded))])]
     }
 
@@ -137,7 +137,7 @@ final class StatusSource: NodeDescriber {
             document.shards[index].tableBytes = sizes[shard.name].map { $0.tableBytes + $0.tableWALBytes }
         }
         for (index, shard) in cluster.shards.enumerated() where states[shard.id]?.isReopening == true {
-            let ordinal: Int = shards.groups.ordinal(shard.id)
+            let ordinal = shards.groups.ordinal(shard.id)
             document.shards[index].stoppedByDamage = parts.storage.checks.stopReason(of: ordinal)
             guard document.shards[index].stoppedByDamage == nil else { continue }
             document.shards[index].isCheckingTable = true

@@ -18,7 +18,7 @@ struct CertificateWatch: Sendable {
         var checked: CertificateExpiry? = nil
         var logged: [String] = []
         repeat {
-            let findings: [ClusterFinding] = StatusDocument.Certificate(encryption.expiry).findings(of: "this node")
+            let findings = StatusDocument.Certificate(encryption.expiry).findings(of: "this node")
             if checked != encryption.expiry {
                 checked = encryption.expiry
                 logged = []

@@ -41,7 +41,7 @@ final class LoopReplicas {
         alarm = LoopAlarm(eventLoop: eventLoop)
         round = LoopRound(eventLoop: eventLoop)
         identifyingShard = parts.groups.cluster.history.identifyingShard
-        let now: Instant = BootClock.now
+        let now = BootClock.now
         elections.recordNodeStartup(took: now - parts.storage.lockedAt, at: now)
         shards.heartbeats = shards.transport.map(makeHeartbeats)
     }

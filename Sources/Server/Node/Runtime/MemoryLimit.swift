@@ -14,12 +14,12 @@ package struct MemoryLimit {
         for line in (read("/proc/self/cgroup") ?? "").split(separator: "\n") {
             let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
             guard fields.count == 3, fields[1].isEmpty || fields[1] == "memory" else { continue }
-            let root: String = fields[1].isEmpty ? "/sys/fs/cgroup" : "/sys/fs/cgroup/memory"
+            let root = fields[1].isEmpty ? "/sys/fs/cgroup" : "/sys/fs/cgroup/memory"
             // Above `memory.high` (systemd's `MemoryHigh`), the kernel throttles the process to a standstill.
-            let names: [String] = fields[1].isEmpty ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"]
-            let folders: [String] = fields[2].split(separator: "/").map(String.init)
+            let names = fields[1].isEmpty ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"]
+            let folders = fields[2].split(separator: "/").map(String.init)
             for depth in 0...folders.count {
-                let folder: String = ([root] + folders.prefix(depth)).joined(separator: "/")
+                let folder = ([root] + folders.prefix(depth)).joined(separator: "/")
                 limits += names.compactMap { read("\(folder)/\($0)").flatMap { Int($0.prefix(while: \.isNumber)) } }
             }
         }

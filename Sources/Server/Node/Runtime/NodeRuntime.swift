@@ -118,7 +118,7 @@ final class NodeRuntime {
     /// Whether any node is known to be below `level`. The map's level covers its replicas, even those that are down. The transport knows
     /// the levels of the other nodes that it has connected to.
     func hasNode(below level: FeatureLevel) -> Bool {
-        let mapLevel: UInt16 = shards.router?.clusterMapGroupExecutor?.featureLevel ?? 0
+        let mapLevel = shards.router?.clusterMapGroupExecutor?.featureLevel ?? 0
         return (1..<level.rawValue).contains(mapLevel) || shards.transport?.hasPeer(below: level) == true
     }
 

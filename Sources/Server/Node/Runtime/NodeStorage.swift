@@ -88,7 +88,7 @@ final class NodeStorage: Sendable {
         func trySetAside(_ shard: ShardDescription, of cluster: ClusterDescription, after error: StorageError) -> Bool {
             guard error.kind == .damaged, folders.setsAside(damaged: shard, of: cluster) else { return false }
             do throws(StorageError) {
-                let path: String = try folders.setAside(shard)
+                let path = try folders.setAside(shard)
                 NodeLog.of(shard.name, log).error("\(error.cause); the replica is set aside in \(path), and an empty one takes its place")
                 return true
             } catch {
@@ -227,7 +227,7 @@ final class NodeStorage: Sendable {
         let ordinals = groups.all.indices.filter { hasReplica(of: groups.all[$0], directory, groups.cluster, node) }
         do throws(StorageError) {
             try recordLosses(of: groups.cluster, opener)
-            let shardCount: Int = ordinals.count { !groups.all[$0].isMap }
+            let shardCount = ordinals.count { !groups.all[$0].isMap }
             let stored = ordinals.filter { ReplicaPaths.isReplica("\(directory)/\(groups.all[$0].folder)") }
             let (verdicts, refusals) = try decideAll(stored, shardCount: shardCount, groups, opener, threads)
             for (ordinal, error) in refusals where !opener.trySetAside(groups.all[ordinal], of: groups.cluster, after: error) {
@@ -386,7 +386,7 @@ final class NodeStorage: Sendable {
             opener.exit(after: StorageError(.inputOutput, "\(ledgerPath) has gone while in use: put it back, and start again"))
         }
         checks.enqueue { [self] in
-            let result: ReopeningResult = reopen(ordinal, of: groups)
+            let result = reopen(ordinal, of: groups)
             if !checks.isStopping { completion(result) }
         }
     }
@@ -419,7 +419,7 @@ final class NodeStorage: Sendable {
 
     private func hasWorkingShard(besides ordinal: Int, of groups: NodeGroups) -> Bool {
         // A replica is listed in `checks` from when it closes until it is open again.
-        let closed: [Int] = checks.ordinals.filter { checks.stopReason(of: $0) == nil }
+        let closed = checks.ordinals.filter { checks.stopReason(of: $0) == nil }
         return (closed + replicas.withLock { Array($0.keys) }).contains { $0 != ordinal && $0 != groups.ordinal(ClusterDescription.mapID) }
     }
 
@@ -441,14 +441,14 @@ final class NodeStorage: Sendable {
             guard replica != nil || checks.stopReason(of: ordinal) != nil else { return completion(.success(())) }
             replica?.close()
             // Replicas that the map has moved away keep their share of the budget until they are removed too.
-            let remaining: [Replica] = replicas.withLock { Array($0.values) }
-            let openCount: Int = remaining.count { !$0.shard.isMap }
+            let remaining = replicas.withLock { Array($0.values) }
+            let openCount = remaining.count { !$0.shard.isMap }
             writeBudget.divide(amongReplicas: max(openCount, opener.assignedCount(in: groups.cluster)))
             let result = Result { () throws(StorageError) in
                 guard keepsFiles else { return try opener.folders.delete(shard) }
                 let path = try opener.folders.setAside(shard)
                 checks.remove(ordinal)
-                let what: String = replica == nil ? "the damaged replica" : "the group has replaced this replica, which"
+                let what = replica == nil ? "the damaged replica" : "the group has replaced this replica, which"
                 NodeLog.of(shard.name, opener.log).warning("\(what) is set aside in \(path)")
             }
             completion(result)

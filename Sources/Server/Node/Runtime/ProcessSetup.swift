@@ -11,7 +11,7 @@ package enum ProcessSetup {
     /// Swift's runtime looks for it next to `environ`, which moves if a preloaded library, such as libfaketime, sets a variable.
     package static let arguments: [String] = {
         guard CommandLine.arguments.isEmpty else { return CommandLine.arguments }
-        let bytes: Data = (try? FileHandle(forReadingAtPath: "/proc/self/cmdline")?.readToEnd()) ?? Data()
+        let bytes = (try? FileHandle(forReadingAtPath: "/proc/self/cmdline")?.readToEnd()) ?? Data()
         return bytes.split(separator: 0, omittingEmptySubsequences: false).dropLast().map { String(decoding: $0, as: UTF8.self) }
     }()
 

@@ -37,12 +37,12 @@ final class SentinelWatch {
     }
 
     private func update(isStopping: Bool) {
-        let cluster: ClusterDescription = shards.groups.cluster
+        let cluster = shards.groups.cluster
         guard let own = cluster.node(node), let gateway = shards.gateway else { return }
-        let heard: Set<NodeID> = shards.transport?.peers(heardWithin: ReachabilitySample.peerSilenceTimeout) ?? []
+        let heard = shards.transport?.peers(heardWithin: ReachabilitySample.peerSilenceTimeout) ?? []
         // The connection to a killed process closes long before the silence timeout.
-        let reached: Set<NodeID> = heard.intersection(shards.transport?.status().filter(\.isConnected).map(\.node) ?? [])
-        let isReady: Bool = !gateway.isWaitingForUsersToLoad && hasMajority(heard.union([node]), of: cluster)
+        let reached = heard.intersection(shards.transport?.status().filter(\.isConnected).map(\.node) ?? [])
+        let isReady = !gateway.isWaitingForUsersToLoad && hasMajority(heard.union([node]), of: cluster)
         if !gateway.isWaitingForUsersToLoad, !isStopping {
             gaps.checkIfDue(
                 reaching: isReady && !reached.isEmpty ? heard : nil, hasPeerWithGaps: gateway.sentinelEmulation.hasPeerWithUnreachableShards
@@ -60,10 +60,10 @@ final class SentinelWatch {
     /// file lists nodes that have not started and do not vote yet.
     private func hasMajority(_ nodes: Set<NodeID>, of cluster: ClusterDescription) -> Bool {
         guard 2 * nodes.count <= cluster.nodes.count else { return true }
-        let servers: [ShardServer] = shards.servers
+        let servers = shards.servers
         return !servers.isEmpty
             && servers.allSatisfy { server in
-                let voters: [NodeID] = server.report.members.filter(\.isVoter).map(\.node)
+                let voters = server.report.members.filter(\.isVoter).map(\.node)
                 return 2 * voters.count(where: nodes.contains) > voters.count
             }
     }

@@ -62,7 +62,7 @@ final class ShardGaps {
 
     private static func doubts(of shards: NodeShards, reached: Set<NodeID>, hasPeerWithGaps: Bool) -> [String] {
         shards.owners.indices.filter(shards.owns).compactMap { ordinal -> String? in
-            let shard: ShardDescription = shards.groups.all[ordinal]
+            let shard = shards.groups.all[ordinal]
             guard let report = shards.server(ordinal)?.report else {
                 // Only a shard's replicas see that it has no leader. Without a read, this node would look healthier, and get all clients.
                 return !hasPeerWithGaps && reached.isSuperset(of: shards.groups.cluster.nodes(of: shard)) ? nil : shard.name

@@ -66,7 +66,7 @@ package final class ShardHost {
     package func prepare(_ next: NodeGroups) {
         table.use(next)
         for ordinal in table.executors.indices where table.owns(ordinal) {
-            let settings: ShardServer.Settings = settings(ordinal)
+            let settings = settings(ordinal)
             table.accesses[ordinal]?.settings = settings
             port.withServer(ordinal) { $0.updateSettings(settings) }
         }
@@ -92,14 +92,14 @@ package final class ShardHost {
 
     private func makeNewGroups() {
         for ordinal in table.executors.count..<groups.all.count {
-            let executor: any CommandExecutor = makeGroup(ordinal)
+            let executor = makeGroup(ordinal)
             table.executors.append(executor)
         }
     }
 
     private func makeGroup(_ ordinal: Int) -> any CommandExecutor {
         if let otherLoops, !table.owns(ordinal) { return otherLoops.makeProxy(ordinal) }
-        let access: ShardAccess = port.makeAccess(settings: settings(ordinal))
+        let access = port.makeAccess(settings: settings(ordinal))
         if !groups.all[ordinal].isMap { access.onKeysChanged = { [weak table] in table?.gateway?.keysChanged($0) } }
         table.accesses[ordinal] = access
         startServer(ordinal)
@@ -108,9 +108,9 @@ package final class ShardHost {
     }
 
     private func settings(_ ordinal: Int) -> ShardServer.Settings {
-        let shard: ShardDescription = groups.all[ordinal]
+        let shard = groups.all[ordinal]
         // The map uses the default settings, so that a timeout that is too short can't keep an operator from correcting it.
-        var own: ClusterSettings = shard.isMap ? ClusterSettings() : cluster.settings
+        var own = shard.isMap ? ClusterSettings() : cluster.settings
         own.reads = cluster.reads(of: shard)
         own.replacement = cluster.settings.replacement
         return ShardServer.Settings(
@@ -256,7 +256,7 @@ extension ShardHost: NodeAdministrator {
             return remove(ordinal, completion: addOnceRemoved)
         }
         guard begin(ordinal, completion) else { return }
-        let makesWitness: Bool = isWitness ?? groups.all[ordinal].witnesses.contains(node)
+        let makesWitness = isWitness ?? groups.all[ordinal].witnesses.contains(node)
         port.addReplica(ordinal, of: groups, isWitness: makesWitness) { [weak self] in self?.added(ordinal, $0) }
     }
 

@@ -14,7 +14,7 @@ struct UsersText {
         case nil: return nil
         case .text(let text, let firstLine)?: self.init(path: configurationPath, text: text, firstLine: firstLine)
         case .file(let name)?:
-            let path: String = AccessFiles.path(name, besides: configurationPath)
+            let path = AccessFiles.path(name, besides: configurationPath)
             try AccessFiles.refuseSwitchWord(name, of: "users-file", naming: "file of the users", in: configurationPath)
             self.init(path: path, text: try FileText.read(path), firstLine: 1)
         }
@@ -91,7 +91,7 @@ struct UsersText {
             case .environmentVariable(let name): name
             case .file(let name): AccessFiles.path(name, besides: path)
             }
-        let blank: String? = password.last == " " ? "ends with a blank" : password.first == " " ? "begins with a blank" : nil
+        let blank = password.last == " " ? "ends with a blank" : password.first == " " ? "begins with a blank" : nil
         return (blank ?? InvisibleCharacters.names(in: password[...]).map { "has \($0)" }).map {
             "the password in \(origin) \($0), which clients have to send too: delete it unless you mean it"
         }

@@ -116,7 +116,7 @@ extension Router {
             }
         case .copyFunctionLibraries(let shard):
             resolveShardOrdinal(of: shard, completion) { ordinal in
-                let origin: Int? = cluster.history.origins.first.flatMap { cluster.ordinal(owning: cluster.history.firstKey(of: $0)) }
+                let origin = cluster.history.origins.first.flatMap { cluster.ordinal(owning: cluster.history.firstKey(of: $0)) }
                 guard let origin, paxosGroup(ordinal).isAdded else { return completion(.error("\(shard) does not stand under added:")) }
                 FunctionLibraryCopier(from: executor(ofGroup: origin), to: executor(ofGroup: ordinal)).synchronizeNextLibrary(
                     completion: completion)
@@ -140,7 +140,7 @@ extension Router {
     ) {
         resolveShardOrdinal(of: shard, completion) { ordinal in
             guard let source = cluster.shards.firstIndex(where: { $0.id == paxosGroup(ordinal).source }) else {
-                let isRemoved: Bool = cluster.removedShards.contains { $0.id == paxosGroup(ordinal).source }
+                let isRemoved = cluster.removedShards.contains { $0.id == paxosGroup(ordinal).source }
                 return completion(
                     .error(
                         isRemoved

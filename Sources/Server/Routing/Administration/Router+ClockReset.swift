@@ -8,13 +8,13 @@ extension Router {
     /// shards answer and none is moving keys. If only some were set back, a key that a merge or a `RENAME` moves to a shard that is still
     /// ahead would expire early.
     func resetShardClocks(completion: @escaping (AdministrationReply) -> Void) {
-        let shards: [ShardDescription] = cluster.shards
+        let shards = cluster.shards
         gatherReplies(shards.count) { index, done in
             guard let shard = directShardExecutor(shards[index].id) else { return done(.shardNotAnswering) }
             shard.execute(.query(.transfers), isLocal: false, completion: done)
         } then: { [self] replies in
             for (shard, reply) in zip(shards, replies) {
-                let place: String = "(in \(shard.name); no shard was set back)"
+                let place = "(in \(shard.name); no shard was set back)"
                 if case .failed(let failure) = reply { return completion(.refused("\(failure.errorText) \(place)")) }
                 if reply.decodedKeyTransfers?.isMovingKeys == true {
                     return completion(.refused("\(CommandFailure.resetBlocked.errorText) \(place)"))
@@ -26,10 +26,10 @@ extension Router {
 
     /// Sends the clock reset to all shards at the same time, so that their clocks disagree only briefly. Repeating a reset is harmless.
     private func sendClockResetToAllShards(completion: @escaping (AdministrationReply) -> Void) {
-        let names: [String] = cluster.shards.map(\.name)
+        let names = cluster.shards.map(\.name)
         var errors: [String?] = names.map { _ in nil }
-        var openCount: Int = names.count
-        var resetCount: Int = 0
+        var openCount = names.count
+        var resetCount = 0
         for ordinal in names.indices {
             executor(ofGroup: ordinal).execute(.mutation(.resetClock(wallTime: 0)), isLocal: false) { reply in
                 switch reply {
@@ -39,9 +39,9 @@ extension Router {
                 }
                 openCount -= 1
                 guard openCount == 0 else { return }
-                let failed: [Int] = names.indices.filter { errors[$0] != nil }
+                let failed = names.indices.filter { errors[$0] != nil }
                 guard let first = failed.first, let error = errors[first] else { return completion(.integerResult(resetCount)) }
-                let counts: String = "\(failed.count) of \(names.count) shards failed, \(resetCount) were set back"
+                let counts = "\(failed.count) of \(names.count) shards failed, \(resetCount) were set back"
                 completion(.refused("\(error) (in \(names[first]); \(counts); it is safe to repeat the command)"))
             }
         }

@@ -20,7 +20,7 @@ enum BatchKind {
         case .query(let query): return query.asReadOnlyTransaction == nil ? nil : .reads
         case .mutation(let mutation):
             if (command.operation as? any PopOperation)?.mayAnswerManyElements == false { return .singleElementPops }
-            let isShort: Bool = whole.commands.allSatisfy { $0.operation?.hasShortAnswer ?? false }
+            let isShort = whole.commands.allSatisfy { $0.operation?.hasShortAnswer ?? false }
             return isShort && !mutation.isFlush && SplitTransaction(whole, layout) != nil ? .independentWrites : nil
         }
     }
@@ -31,8 +31,8 @@ extension [Command] {
     var asOneTransaction: Command {
         invariant(!isEmpty, "a batch has at least one command")
         guard count > 1 else { return self[0] }
-        let parts: [Transaction] = compactMap(\.asTransaction)
-        let commands: [Command] = parts.flatMap(\.commands)
+        let parts = compactMap(\.asTransaction)
+        let commands = parts.flatMap(\.commands)
         if case .query = self[0] { return .query(.transaction(Transaction(conditions: [], commands: commands))) }
         return .mutation(.transaction(Transaction(conditions: [], commands: commands, positions: Self.positions(of: parts))))
     }
@@ -40,7 +40,7 @@ extension [Command] {
     /// Numbers the clients' commands, so that `decree history` and `decree undo` can tell them apart. A part may be a batch itself.
     private static func positions(of parts: [Transaction]) -> [UInt32] {
         parts.reduce(into: []) { all, part in
-            let first: UInt32 = all.last.map { $0 + 1 } ?? 0
+            let first = all.last.map { $0 + 1 } ?? 0
             all += part.isBatch ? part.positions.map { first + $0 } : part.commands.map { _ in first }
         }
     }
@@ -48,7 +48,7 @@ extension [Command] {
     /// Splits the reply to the combined transaction (`asOneTransaction`) into one reply for each command.
     func repliesPerCommand(from reply: ServiceReply) -> [ServiceReply] {
         guard count > 1, case .outcome(.transaction(let all?)) = reply else { return map { _ in reply } }
-        var rest: ArraySlice<Outcome> = all[...]
+        var rest = all[...]
         return map { command in
             let own = [Outcome](rest.prefix(command.asTransaction?.commands.count ?? 0))
             rest = rest.dropFirst(own.count)

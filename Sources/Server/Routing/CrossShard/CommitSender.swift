@@ -32,7 +32,7 @@ final class CommitSender {
         _ id: TransactionID, _ slots: [PreparedSlot], lockedKeys keys: [String: [Key]], then: @escaping (String, ServiceReply) -> Void
     ) {
         gatherReplies(slots.count) { index, done in
-            let shard: String = slots[index].shard
+            let shard = slots[index].shard
             let own = PendingCommit()
             for key in keys[shard] ?? [] { pendingCommitByKey[key] = own }
             shardLinks.sendTwoPhaseCommand(.commit(id, slots), to: shard) { [self] reply in
@@ -55,7 +55,7 @@ final class CommitSender {
     func awaitCommits(of keys: [Key], then: @escaping () -> Void) {
         guard !pendingCommitByKey.isEmpty else { return then() }
         var seen: Set<ObjectIdentifier> = []
-        let commits: [PendingCommit] = keys.compactMap { pendingCommitByKey[$0] }.filter { seen.insert(ObjectIdentifier($0)).inserted }
+        let commits = keys.compactMap { pendingCommitByKey[$0] }.filter { seen.insert(ObjectIdentifier($0)).inserted }
         gatherReplies(commits.count) { index, done in
             commits[index].waiters.append { done(.outcome(.done)) }
         } then: { _ in
@@ -64,7 +64,7 @@ final class CommitSender {
     }
 
     private func scheduleTransactionCleanup(_ id: TransactionID, in shards: [String]) {
-        let isFirst: Bool = finishedTransactionsByShard.isEmpty
+        let isFirst = finishedTransactionsByShard.isEmpty
         for shard in shards { finishedTransactionsByShard[shard, default: []].append(id) }
         guard isFirst else { return }
         clock.runAfter(Self.transactionCleanupDelay) { [weak self] in

@@ -18,12 +18,12 @@ struct ConsistentRead {
         let byDistance: [String] = reads.keys.sorted {
             (shardLinks.lastReadDuration(of: $0), $0) < (shardLinks.lastReadDuration(of: $1), $1)
         }
-        let next: TimeSpan = byDistance.dropLast().last.map(shardLinks.lastReadDuration) ?? .zero
-        let last: String? = byDistance.last.flatMap { next * 2 <= shardLinks.lastReadDuration(of: $0) ? $0 : nil }
-        let near: [String: PartRead] = reads.filter { $0.key != last }
+        let next = byDistance.dropLast().last.map(shardLinks.lastReadDuration) ?? .zero
+        let last = byDistance.last.flatMap { next * 2 <= shardLinks.lastReadDuration(of: $0) ? $0 : nil }
+        let near = reads.filter { $0.key != last }
         sendReads(near) { first in
             sendReads(reads.filter { $0.key == last }) { second in
-                var checks: [String: PartRead] = near
+                var checks = near
                 for (shard, answer) in first {
                     checks[shard]?.since = answer.moment
                     checks[shard]?.transaction = Transaction(conditions: near[shard]?.transaction.conditions ?? [], commands: [])
@@ -39,7 +39,7 @@ struct ConsistentRead {
     /// Sends the reads in parallel, and passes the answers to `then`. A key for which its shard gives no version stamp can't be checked for
     /// changes, so it counts as a conflict.
     func sendReads(_ reads: [String: PartRead], then: @escaping (AnswersByShard) -> Void) {
-        let sorted: [(key: String, value: PartRead)] = reads.sorted { $0.key < $1.key }
+        let sorted = reads.sorted { $0.key < $1.key }
         gatherReplies(sorted.count) { index, done in
             shardLinks.read(sorted[index].value, at: sorted[index].key, completion: done)
         } then: { replies in

@@ -172,7 +172,7 @@ final class Coordinator {
     }
 
     private func tick() {
-        let now: Instant = clock.now()
+        let now = clock.now()
         for number in tasks.keys.sorted() {
             if let task = tasks[number], now - task.startedAt >= Self.tickInterval { task.tick() }
         }

@@ -53,7 +53,7 @@ final class CoordinatorShardLinks {
     }
 
     func read(_ read: PartRead, at shard: String, completion: @escaping (ServiceReply) -> Void) {
-        let sentAt: Instant = clock.now()
+        let sentAt = clock.now()
         send(.query(.part(read)), to: shard) { [self] reply in
             stateByShardName[shard]?.lastReadDuration = clock.now() - sentAt
             if case .outcome(.integer) = reply { return completion(.crossShardUnsupported) }
@@ -82,14 +82,14 @@ final class CoordinatorShardLinks {
         guard let executor = executorForShardName(shard) else {
             return completion(.failed(.unavailable("this node is stopping: nothing happened")))
         }
-        var link: LinkState = stateByShardName[shard] ?? LinkState()
+        var link = stateByShardName[shard] ?? LinkState()
         link.requestsInFlight = link.requestsInFlight + 1
         link.silentSince = link.silentSince ?? clock.now()
         stateByShardName[shard] = link
         executor.execute(command, isLocal: false) { [self] reply in
             stateByShardName[shard]?.requestsInFlight -= 1
             if case .outcome = reply {
-                let since: Instant? = stateByShardName[shard]?.requestsInFlight == 0 ? nil : clock.now()
+                let since = stateByShardName[shard]?.requestsInFlight == 0 ? nil : clock.now()
                 stateByShardName[shard]?.silentSince = since
             }
             completion(reply)

@@ -169,9 +169,9 @@ final class CrossShardCommand: CoordinatorTask {
     // MARK: Commands that split into independent parts, one for each shard
 
     private func commitSplitTransaction(_ parts: SplitTransaction, _ attempt: TransactionAttempt) {
-        let transactions: [String: Transaction] = parts.transactionsByShard
-        let last: String? = transactions.keys.max()
-        let ranges: [String: [KeyBounds]] = usesWholeKeyspace ? attempt.shardLayout.rangesByShard : [:]
+        let transactions = parts.transactionsByShard
+        let last = transactions.keys.max()
+        let ranges = usesWholeKeyspace ? attempt.shardLayout.rangesByShard : [:]
         // The last shard in name order needs no separate lock request, since its prepare is allowed to wait for locked keys. The exception
         // is a key that a running script has reserved: only a lock request waits for that.
         let locks: [String: ReadWriteSet] =
@@ -186,7 +186,7 @@ final class CrossShardCommand: CoordinatorTask {
     }
 
     private func readSplitTransaction(_ parts: SplitTransaction, _ attempt: TransactionAttempt) {
-        let transactions: [String: Transaction] = parts.transactionsByShard
+        let transactions = parts.transactionsByShard
         lockIfShardsAvailable(takesLocksUpFront ? transactions.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:], attempt) {
             [self] in
             let reads: [String: PartRead] = transactions.mapValues { transaction in
@@ -218,14 +218,14 @@ final class CrossShardCommand: CoordinatorTask {
         if usesWholeKeyspace { return layout.rangesByShard.mapValues { _ in .allKeys(isExclusive: !isExpectedReadOnly) } }
         var grouped: [String: [Key]] = [:]
         for key in keysUsedSoFar { if let shard = layout.servingShard(of: key) { grouped[shard, default: []].append(key) } }
-        let takesAllKeys: Bool = conflictCount >= Self.conflictsBeforeWholeShardLocks
+        let takesAllKeys = conflictCount >= Self.conflictsBeforeWholeShardLocks
         return grouped.mapValues {
             takesAllKeys ? .allKeys(isExclusive: !isExpectedReadOnly) : ReadWriteSet($0, isExclusive: !isExpectedReadOnly)
         }
     }
 
     private func fetchRowsAndExecute(_ attempt: TransactionAttempt) {
-        let named: [Key] = command.usedKeys
+        let named = command.usedKeys
         // A script that is expected to be read-only is restarted as a write before it changes anything. So its view is only for reading.
         let view = CrossShardRowView(
             attempt, coordinator.shardLinks, firstKey: named.first, mayGuess: isScript,
@@ -240,8 +240,8 @@ final class CrossShardCommand: CoordinatorTask {
 
     private func executeCommand(on view: CrossShardRowView, _ attempt: TransactionAttempt) {
         guard view.readFailure == nil else { return handleExecutionResult(nil, view, attempt) }
-        let runsSince: Instant = coordinator.clock.now()
-        let killCalls: Int = scriptKillCallsAtStart ?? coordinator.commandRunner.scriptKillCallCount
+        let runsSince = coordinator.clock.now()
+        let killCalls = scriptKillCallsAtStart ?? coordinator.commandRunner.scriptKillCallCount
         if isScript { scriptKillCallsAtStart = killCalls }
         phase = .executing(attempt, view)
         coordinator.commandRunner.run(command, rows: view, killCalls: killCalls) { [self] result in
@@ -283,7 +283,7 @@ final class CrossShardCommand: CoordinatorTask {
         }
         let parts: [String: TransactionAttempt.ShardTransaction] = view.transactionsToPrepare(
             for: result, watched: command.watchedKeys)
-        let hasWritten: Bool = !result.writes.isEmpty
+        let hasWritten = !result.writes.isEmpty
         lockIfShardsAvailable([:], attempt, checking: Array(parts.keys)) { [self] in
             attempt.prepareAndCommit(
                 parts, mayWait: false, committed: { [self] _ in finish(.outcome(result.outcome), hasWritten: hasWritten) }
@@ -331,7 +331,7 @@ final class CrossShardCommand: CoordinatorTask {
     }
 
     private func handleSetback(_ setback: AttemptSetback) {
-        let isOver: Bool = attemptCount >= Self.guaranteedAttemptCount && coordinator.clock.now() >= deadline
+        let isOver = attemptCount >= Self.guaranteedAttemptCount && coordinator.clock.now() >= deadline
         switch setback {
         case .finalReply(let reply) where reply.isTooLarge && !mayWrite && readNeedsTwoPhaseCommit && !mustRunAtCoordinator:
             mustRunAtCoordinator = true
@@ -358,7 +358,7 @@ final class CrossShardCommand: CoordinatorTask {
             if case .failed(.busy) = reply, mayWrite { wasBlockedByScript = true }
             // Even past the command's deadline, keep retrying for `keyHandOverTimeout` after the first refusal, so that moving keys can
             // reach their new shard. The command may have used up its own time in a queue.
-            let since: Instant = firstRefusedAt ?? coordinator.clock.now()
+            let since = firstRefusedAt ?? coordinator.clock.now()
             firstRefusedAt = since
             guard !isOver || coordinator.clock.now() < since + coordinator.keyHandOverTimeout else { return finish(reply) }
             coordinator.clock.runAfter(RouterClock.keyHandOverRetryDelay * Int64(min(attemptCount, 10))) { [self] in beginAttempt() }

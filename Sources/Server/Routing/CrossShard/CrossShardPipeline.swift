@@ -83,12 +83,12 @@ final class CrossShardPipeline {
     /// indexes of single-shard reads, which need no batch.
     private func takeReadyCommands() -> (batches: [Batch], plain: [Int]) {
         invariant(runningBatchCount == 0, "a round begins only after all batches of the previous one have finished")
-        let layout: ShardLayout = coordinator.currentShardLayout()
+        let layout = coordinator.currentShardLayout()
         var batches: [Batch] = []
         var plain: [Int] = []
         while let index = unsentCommandIndexes.first {
-            let shards: Set<String> = shardNames(ofCommandAt: index, layout)
-            let earlier: [Batch] = batches.filter { !$0.shardNames.isDisjoint(with: shards) }
+            let shards = shardNames(ofCommandAt: index, layout)
+            let earlier = batches.filter { !$0.shardNames.isDisjoint(with: shards) }
             if index >= firstUnbatchedReadIndex {
                 guard earlier.isEmpty else { break }
                 plain.append(index)
@@ -105,7 +105,7 @@ final class CrossShardPipeline {
     /// Merges the command at `index` with the `earlier` batches, which each share a shard with it. Returns nil if they can't run as one
     /// transaction.
     private func mergedBatch(ofCommandAt index: Int, in shards: Set<String>, joining earlier: [Batch], _ layout: ShardLayout) -> Batch? {
-        let command: Command = commands[index].command
+        let command = commands[index].command
         var batch = Batch(
             commandIndexes: [index], shardNames: shards, kind: BatchKind.classify(command, layout),
             hasSilentShard: shards.contains(where: coordinator.shardLinks.isSilent), byteCount: command.byteCount)
@@ -139,18 +139,18 @@ final class CrossShardPipeline {
     /// Returns the shards that the command might use. For a key that is moving, that is both its old and its new shard. For a `SORT` with a
     /// key pattern, it is all shards.
     private func shardNames(ofCommandAt index: Int, _ layout: ShardLayout) -> Set<String> {
-        let command: Command = commands[index].command
+        let command = commands[index].command
         if command.asTransaction?.commands.contains(where: { $0.operation?.hasKeyPatterns == true }) == true {
             return Set(layout.rangesByShard.keys)
         }
-        let keys: [Key] = command.usedKeys
-        let owners: [String] = keys.compactMap { key in layout.cluster.ordinal(owning: key).map { layout.cluster.shards[$0].name } }
+        let keys = command.usedKeys
+        let owners = keys.compactMap { key in layout.cluster.ordinal(owning: key).map { layout.cluster.shards[$0].name } }
         return Set(owners + keys.compactMap(layout.servingShard))
     }
 
     private func start(_ batch: Batch) {
-        let startedAt: Instant = coordinator.clock.now()
-        let command: Command = batch.commandIndexes.map { commands[$0].command }.asOneTransaction
+        let startedAt = coordinator.clock.now()
+        let command = batch.commandIndexes.map { commands[$0].command }.asOneTransaction
         let send: () -> Void = { [self] in
             router.execute(.command(command), connection: connection) { [self] in finish(batch, with: $0, startedAt: startedAt) }
         }
@@ -164,10 +164,10 @@ final class CrossShardPipeline {
     }
 
     private func finish(_ batch: Batch, with reply: ServiceReply, startedAt: Instant) {
-        let replies: [ServiceReply] = batch.commandIndexes.map { commands[$0].command }.repliesPerCommand(from: reply)
-        let hasTimedOut: Bool = reply.mayBeCausedByTimeout && coordinator.clock.now() - startedAt >= coordinator.keyHandOverTimeout
+        let replies = batch.commandIndexes.map { commands[$0].command }.repliesPerCommand(from: reply)
+        let hasTimedOut = reply.mayBeCausedByTimeout && coordinator.clock.now() - startedAt >= coordinator.keyHandOverTimeout
         if batch.runsAtCoordinator {
-            let isQuick: Bool = coordinator.clock.now() - startedAt <= Self.coordinatorBatchTimeBudget
+            let isQuick = coordinator.clock.now() - startedAt <= Self.coordinatorBatchTimeBudget
             commandsPerCoordinatorBatchMax =
                 isQuick ? max(commandsPerCoordinatorBatchMax, 2 * batch.commandIndexes.count) : batch.commandIndexes.count / 2
         }
@@ -198,9 +198,9 @@ final class CrossShardPipeline {
     /// After a batch has timed out, fails the waiting commands for its unresponsive shards. Each would otherwise wait for its own timeout
     /// in turn.
     private func failUnsentCommands(afterTimeoutOf batch: Batch, _ reply: ServiceReply) {
-        let layout: ShardLayout = coordinator.currentShardLayout()
-        let silent: Set<String> = batch.shardNames.filter(coordinator.shardLinks.isSilent)
-        let lost: Set<String> = silent.isEmpty ? batch.shardNames : silent
+        let layout = coordinator.currentShardLayout()
+        let silent = batch.shardNames.filter(coordinator.shardLinks.isSilent)
+        let lost = silent.isEmpty ? batch.shardNames : silent
         if case .failed(.busy) = reply, silent.isEmpty { return failUnsentCommands(onKeysOf: batch, reply) }
         for index in exchange(&unsentCommandIndexes, with: []) {
             if index >= firstUnbatchedReadIndex || lost.isDisjoint(with: shardNames(ofCommandAt: index, layout)) {

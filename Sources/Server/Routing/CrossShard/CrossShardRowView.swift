@@ -128,7 +128,7 @@ final class CrossShardRowView: ProcedureRows {
     func fetchRows(_ keys: [Key], completion: @escaping ([FetchedRow]?) -> Void) {
         guard readFailure == nil else { return completion(nil) }
         if !isDryRun { keysRequestedByCommand.formUnion(keys) }
-        let missing: [Key] = keys.filter { fetchedKeys[$0] == nil }
+        let missing = keys.filter { fetchedKeys[$0] == nil }
         if !missing.isEmpty { rowCacheMissCount += 1 }
         guard !missing.isEmpty, rowCacheMissCount > Self.rowMissesBeforeDryRun, dryRunsLeft > 0 else {
             return fetchUncachedKeys(keys) { [self] in
@@ -137,7 +137,7 @@ final class CrossShardRowView: ProcedureRows {
         }
         keysAssumedAbsent += missing
         guard keysAssumedAbsent.count <= Self.keysAssumedAbsentMax else { return completion(nil) }
-        let time: UInt64 = readRecordByShard.values.map(\.stateAtFirstRead.time).max() ?? 0
+        let time = readRecordByShard.values.map(\.stateAtFirstRead.time).max() ?? 0
         completion(
             keys.map {
                 fetchedKeys[$0]?.rowAsSeenByCommand
@@ -154,7 +154,7 @@ final class CrossShardRowView: ProcedureRows {
     /// Fetches the keys that the last execution was told are absent without a look-up, so that the script can run again on real data.
     func fetchKeysAssumedAbsent(then: @escaping () -> Void) {
         if !isReadFailureFatal { readFailure = nil }
-        let keys: [Key] = exchange(&keysAssumedAbsent, with: [])
+        let keys = exchange(&keysAssumedAbsent, with: [])
         prefetch(keys) { [self] in
             // A dry run was useful if it collected several keys and all could be fetched. Otherwise cut the remaining dry runs to a
             // quarter. Once none is left, the script fetches each key on demand, and so fails if it needs one that can't be read.
@@ -165,7 +165,7 @@ final class CrossShardRowView: ProcedureRows {
 
     /// Fetches as many of the keys as possible. A key that is locked or can't be reached is skipped, and does not fail the command.
     private func prefetch(_ keys: [Key], then: @escaping () -> Void) {
-        let wanted: [Key] = keys.filter { fetchedKeys[$0] == nil && shardLayout.servingShard(of: $0).map(shardLinks.isSilent) == false }
+        let wanted = keys.filter { fetchedKeys[$0] == nil && shardLayout.servingShard(of: $0).map(shardLinks.isSilent) == false }
         guard !wanted.isEmpty, readFailure == nil, prefetchRetriesLeft > 0, prefetchedByteCount <= Self.fetchedBytesMax / 2 else {
             return then()
         }
@@ -173,7 +173,7 @@ final class CrossShardRowView: ProcedureRows {
             prefetch(Array(wanted.prefix(wanted.count / 2))) { [self] in prefetch(Array(wanted.dropFirst(wanted.count / 2)), then: then) }
         }
         guard wanted.count <= Self.keysPerPrefetchMax else { return inHalves() }
-        let byteCountBefore: Int = fetchedByteCount
+        let byteCountBefore = fetchedByteCount
         fetchUncachedKeys(wanted) { [self] in
             prefetchedByteCount += exchange(&fetchedByteCount, with: byteCountBefore) - byteCountBefore
             guard readFailure != nil, !isReadFailureFatal else { return then() }
@@ -188,7 +188,7 @@ final class CrossShardRowView: ProcedureRows {
     func dropUnusedPrefetchedKeys() {
         guard !fetchedKeys.keys.allSatisfy(keysRequestedByCommand.contains) else { return }
         for (name, shard) in readRecordByShard {
-            let used: [FetchedKey] = shard.fetchedKeys.filter { keysRequestedByCommand.contains($0.key) }
+            let used = shard.fetchedKeys.filter { keysRequestedByCommand.contains($0.key) }
             let isNeeded: Bool =
                 !used.isEmpty || shard.fetchedKeys.isEmpty || shard.preconditions != Preconditions(time: shard.stateAtFirstRead.time)
             if isNeeded { readRecordByShard[name]?.fetchedKeys = used } else { readRecordByShard[name] = nil }
@@ -197,7 +197,7 @@ final class CrossShardRowView: ProcedureRows {
 
     private func fetchUncachedKeys(_ keys: [Key], then: @escaping () -> Void) {
         var seen: Set<Key> = []
-        let missing: [Key] = keys.filter { fetchedKeys[$0] == nil && seen.insert($0).inserted }
+        let missing = keys.filter { fetchedKeys[$0] == nil && seen.insert($0).inserted }
         guard let grouped = groupByShard(missing), readFailure == nil else { return then() }
         let inHalves: () -> Void = { [self] in
             guard case .finalReply(let reply)? = readFailure, reply.isTooLarge, missing.count > 1, fetchedByteCount <= Self.fetchedBytesMax
@@ -214,15 +214,15 @@ final class CrossShardRowView: ProcedureRows {
     }
 
     private func recordFetchedKey(_ key: Key, at index: Int, of answer: PartAnswer, _ shard: String) {
-        let row: FoundRow? = FoundRow(answer.rows[index].row)
-        var shown: FoundRow? = row
+        let row = FoundRow(answer.rows[index].row)
+        var shown = row
         if case .collection(var collection)? = row?.content {
             fetchedCollections.append((shard, collection.id, key))
             collection.id = UInt64(fetchedCollections.count)
             collection.order = answer.order(at: index)
             shown = FoundRow(content: .collection(collection), expiresAt: row?.expiresAt)
         }
-        let time: UInt64 = (readRecordByShard[shard]?.stateAtFirstRead ?? answer.moment).time
+        let time = (readRecordByShard[shard]?.stateAtFirstRead ?? answer.moment).time
         let found = FetchedKey(
             key: key, storedRow: row, versionStamp: answer.stamps[index],
             rowAsSeenByCommand: FetchedRow(
@@ -255,7 +255,7 @@ final class CrossShardRowView: ProcedureRows {
             guard fetchedCollections.indices.contains(Int(clamping: number) - 1) else { return completion(.values([])) }
             if let known = elementReadAhead.cachedAnswer(in: range, ofCollection: number, limit: limit) { return completion(known) }
             let (shard, id, key) = fetchedCollections[Int(number) - 1]
-            var read: PartRead = makeRead(of: [key], .elements(of: id, range, limit: limit))
+            var read = makeRead(of: [key], .elements(of: id, range, limit: limit))
             read.pages = elementReadAhead.pagesToPrefetch(around: range, ofCollection: number, idInShard: id, limit: limit)
             sendReads([shard: read], orElse: { completion(nil) }) { [self, read] answers in
                 guard answers[shard]?.stamps == [fetchedKeys[key]?.versionStamp] else {
@@ -270,7 +270,7 @@ final class CrossShardRowView: ProcedureRows {
                 functionLibraryRoutingKey.flatMap(shardLayout.servingShard) ?? shardLayout.servingShard(of: shardLayout.lowestOwnedKey)
                 ?? ""
             sendReads([shard: makeRead(of: [], .libraries)], orElse: { completion(nil) }) { [self] answers in
-                let outcome: Outcome? = answers[shard]?.outcomes.first
+                let outcome = answers[shard]?.outcomes.first
                 recordDigestIfUnchanged(of: outcome, \.libraries, in: shard)
                     ? completion(outcome) : recordReadFailure(.conflict) { completion(nil) }
             }
@@ -281,7 +281,7 @@ final class CrossShardRowView: ProcedureRows {
                 completion)
         case .randomKey(let seed, _):
             queryWholeKeyspace(query, in: shardLayout.rangesByShard) { outcomes in
-                let found: [Outcome]? = outcomes?.filter { $0 != .value(nil) }
+                let found = outcomes?.filter { $0 != .value(nil) }
                 completion(found.map { $0.isEmpty ? .value(nil) : $0[Int(seed % UInt64($0.count))] })
             }
         default: queryWholeKeyspace(.databaseSizes, in: shardLayout.rangesByShard) { completion($0.map(Self.summedDatabaseSizes)) }
@@ -307,17 +307,17 @@ final class CrossShardRowView: ProcedureRows {
         _ completion: @escaping (Outcome?) -> Void
     ) {
         guard let step = ScanPosition(at: start, in: shardLayout.cluster) else { return completion(.page(next: 0, keys: found)) }
-        let name: String = shardLayout.cluster.shards[step.shardOrdinal].name
+        let name = shardLayout.cluster.shards[step.shardOrdinal].name
         queryWholeKeyspace(page(step.afterRowID, count - found.count), in: shardLayout.rangesByShard.filter { $0.key == name }) {
             [self] outcomes in
             guard let outcomes else { return completion(nil) }
             var next: UInt64 = 0
-            var keys: [Key] = found
+            var keys = found
             if case .page(let own, let more)? = outcomes.first {
                 next = own
                 keys = found + more
             }
-            let cursor: UInt64 = step.nextCursor(nextRowID: next) ?? 0
+            let cursor = step.nextCursor(nextRowID: next) ?? 0
             guard next == 0, cursor != 0, keys.count < count else { return completion(.page(next: cursor, keys: keys)) }
             scan(from: ScanCursor(rawValue: cursor), count: count, found: keys, page, completion)
         }
@@ -328,7 +328,7 @@ final class CrossShardRowView: ProcedureRows {
     private func queryWholeKeyspace(_ query: Query, in ranges: [String: [KeyBounds]], _ completion: @escaping ([Outcome]?) -> Void) {
         hasQueriedWholeKeyspace = true
         let reads: [String: PartRead] = ranges.mapValues { own in
-            var read: PartRead = makeRead(of: [], .keySet, query)
+            var read = makeRead(of: [], .keySet, query)
             read.ranges = own
             return read
         }
@@ -351,7 +351,7 @@ final class CrossShardRowView: ProcedureRows {
     private func recordDigestIfUnchanged(of outcome: Outcome?, _ precondition: WritableKeyPath<Preconditions, UInt64?>, in shard: String)
         -> Bool
     {
-        let digest: UInt64? = outcome.map(Preconditions.digest)
+        let digest = outcome.map(Preconditions.digest)
         guard readRecordByShard[shard]?.preconditions[keyPath: precondition] ?? digest == digest else { return false }
         readRecordByShard[shard]?.preconditions[keyPath: precondition] = digest
         return true
@@ -379,10 +379,10 @@ final class CrossShardRowView: ProcedureRows {
         _ reads: [String: PartRead], orElse: @escaping () -> Void, then: @escaping (ConsistentRead.AnswersByShard) -> Void
     ) {
         guard readFailure == nil else { return orElse() }
-        let silent: [String] = reads.keys.filter(shardLinks.isSilent).sorted()
+        let silent = reads.keys.filter(shardLinks.isSilent).sorted()
         guard silent.isEmpty else { return recordReadFailure(.silentShards(silent), orElse) }
         shardReadCount += reads.count
-        let askedAt: Instant = shardLinks.clock.now()
+        let askedAt = shardLinks.clock.now()
         let read = ReadInFlight(shards: reads.keys.sorted(), since: askedAt, orElse: orElse)
         readInFlight = read
         ConsistentRead(shardLinks: shardLinks) { [self] in if tryEnd(read) { recordReadFailure($0, orElse) } }.sendReads(reads) {
@@ -423,10 +423,10 @@ final class CrossShardRowView: ProcedureRows {
     /// values existed together at one instant, and `completion` gets nil.
     func validateReads(completion: @escaping (AttemptSetback?) -> Void) {
         guard readsNeedValidation else { return completion(nil) }
-        let ranges: [String: [KeyBounds]] = hasQueriedWholeKeyspace ? shardLayout.rangesByShard : [:]
+        let ranges = hasQueriedWholeKeyspace ? shardLayout.rangesByShard : [:]
         var checks: [String: PartRead] = [:]
         for (name, shard) in readRecordByShard {
-            var check: PartRead = shard.preconditions.keySet == nil ? makeRead(of: []) : makeRead(of: [], .keySet)
+            var check = shard.preconditions.keySet == nil ? makeRead(of: []) : makeRead(of: [], .keySet)
             check.keys = shard.fetchedKeys.map(\.key)
             check.since = shard.stateAtFirstRead
             check.ranges = shard.preconditions.keySet == nil ? [] : ranges[name] ?? []
@@ -453,7 +453,7 @@ final class CrossShardRowView: ProcedureRows {
                 lead(of: $1.stateAtFirstRead.time, over: $1.firstReadRoundTrip.lowerBound)
             )
         }
-        let wall: Double = lead(of: shardLinks.clock.wallMilliseconds(), over: shardLinks.clock.now())
+        let wall = lead(of: shardLinks.clock.wallMilliseconds(), over: shardLinks.clock.now())
         guard let ahead = all.max(by: { $0.least < $1.least }), let behind = all.min(by: { $0.most < $1.most }),
             ahead.least - max(behind.most, wall) > Double(ClockReset.toleratedMilliseconds)
         else { return nil }
@@ -464,8 +464,8 @@ final class CrossShardRowView: ProcedureRows {
     /// Returns the transaction that each shard has to prepare, by shard name. It applies the shard's writes only if the rows that were read
     /// are unchanged. That covers every written key, since the command has read each one first.
     func transactionsToPrepare(for result: CrossShardResult, watched: [WatchedKey]) -> [String: TransactionAttempt.ShardTransaction] {
-        let writes: [AnyWrite] = result.writes
-        let ranges: [String: [KeyBounds]] = hasQueriedWholeKeyspace || writes.contains(where: \.isFlush) ? shardLayout.rangesByShard : [:]
+        let writes = result.writes
+        let ranges = hasQueriedWholeKeyspace || writes.contains(where: \.isFlush) ? shardLayout.rangesByShard : [:]
         var commands: [String: [Command]] = [:]
         var positions: [String: [UInt32]] = [:]
         for (index, write) in writes.enumerated() {
@@ -474,7 +474,7 @@ final class CrossShardRowView: ProcedureRows {
                 if !result.positions.isEmpty { positions[name, default: []].append(result.positions[index]) }
             }
         }
-        let conditions: [String: [WatchedKey]] = Dictionary(grouping: watched) { shardLayout.servingShard(of: $0.key) ?? "" }
+        let conditions = Dictionary(grouping: watched) { shardLayout.servingShard(of: $0.key) ?? "" }
         var parts: [String: TransactionAttempt.ShardTransaction] = [:]
         for name in Set(readRecordByShard.keys).union(commands.keys) {
             let expected: [ExpectedRow] =

@@ -53,10 +53,10 @@ final class LibraryChangeQueue: CoordinatorTask {
         startedAt = first.arrivedAt
         let attempt = TransactionAttempt(coordinator)
         self.lockingAttempt = attempt
-        let key: Key = attempt.shardLayout.lowestOwnedKey
+        let key = attempt.shardLayout.lowestOwnedKey
         attempt.shardLayout.locateMovingKeys([key]) { [self] failure in
             if let failure { return failWaitingRequests(failure) }
-            let shard: String = attempt.shardLayout.servingShard(of: key) ?? ""
+            let shard = attempt.shardLayout.servingShard(of: key) ?? ""
             coordinator.shardLinks.checkAvailability([shard]) { [self] failure in
                 // A shard below feature level 3 has no locks, so the changes run without one.
                 if let failure { return failure == .crossShardUnsupported ? applyNextBatch { $0(true) } : failWaitingRequests(failure) }
@@ -86,13 +86,13 @@ final class LibraryChangeQueue: CoordinatorTask {
     /// Applies the next batch of library changes, releases the lock, and answers the clients. `unlock` reports whether the lock was still
     /// held. If it had expired, another node's change may have come in between, so a success is reported as indeterminate.
     private func applyNextBatch(unlock: @escaping (@escaping (Bool) -> Void) -> Void) {
-        let round: [[Request]] = takeNextBatch()
+        let round = takeNextBatch()
         gatherReplies(round.count) { index, done in
             round[index][0].applyInAllShards(done)
         } then: { [self] replies in
             unlock { [self] hasLasted in
                 for (equals, reply) in zip(round, replies) {
-                    let isDone: Bool = reply == .outcome(.done)
+                    let isDone = reply == .outcome(.done)
                     for (index, request) in equals.enumerated() {
                         request.completion(
                             !isDone ? reply : !hasLasted ? .failed(.partlyApplied) : index == 0 ? reply : request.change.replyIfAppliedTwice
@@ -110,7 +110,7 @@ final class LibraryChangeQueue: CoordinatorTask {
         var round: [[Request]] = []
         var taken: Set<Bytes> = []
         for request in exchange(&waitingRequests, with: []) {
-            let names: [Bytes]? = request.change.libraryNames
+            let names = request.change.libraryNames
             if let index = round.firstIndex(where: { $0[0].change == request.change }) {
                 round[index].append(request)
             } else if round.isEmpty || names.map(taken.isDisjoint) == true && round[0][0].change.libraryNames != nil {

@@ -37,7 +37,7 @@ final class PerKeyWriteQueues {
             keys = mutation.keys.all.filter { seen.insert($0).inserted }
             shardNames = Set(keys.compactMap(layout.servingShard))
             guard let batchKind = BatchKind.classify(.mutation(mutation), layout) else { return }
-            let needsDiskSpace: Bool = Command.mutation(mutation).asTransaction?.writes.contains { !$0.onlyRemoves } ?? true
+            let needsDiskSpace = Command.mutation(mutation).asTransaction?.writes.contains { !$0.onlyRemoves } ?? true
             batchCriteria = BatchCriteria(shardNames: shardNames, needsDiskSpace: needsDiskSpace, batchKind: batchKind)
         }
     }
@@ -78,7 +78,7 @@ final class PerKeyWriteQueues {
     }
 
     func finish(_ batch: Batch, with reply: ServiceReply) {
-        let keys: [Key] = batch.writes.flatMap(\.keys)
+        let keys = batch.writes.flatMap(\.keys)
         if batch.writes.count > 1, reply.isTooLarge { requeueIndividually(exchange(&batch.writes, with: [])) }
         releaseKeys(keys, of: batch)
         for (write, own) in zip(batch.writes, batch.commands.repliesPerCommand(from: reply)) { write.completion(own) }
@@ -93,10 +93,10 @@ final class PerKeyWriteQueues {
 
     /// Removes the matching writes from the queues, and returns them in the order of their arrival. The caller has to answer or start them.
     func removeWrites(where isRemoved: (Write) -> Bool) -> [Write] {
-        let removed: [Write] = queuedWrites.values.filter { isRemoved($0.write) }.sorted { $0.number < $1.number }.map(\.write)
+        let removed = queuedWrites.values.filter { isRemoved($0.write) }.sorted { $0.number < $1.number }.map(\.write)
         for write in removed { queuedWrites[ObjectIdentifier(write)] = nil }
         var seen: Set<Key> = []
-        let keys: [Key] = removed.flatMap(\.keys).filter { seen.insert($0).inserted }
+        let keys = removed.flatMap(\.keys).filter { seen.insert($0).inserted }
         for key in keys {
             writeQueueByKey[key]?.removeAll { queuedWrites[ObjectIdentifier($0)] == nil }
             if writeQueueByKey[key]?.isEmpty == true { writeQueueByKey[key] = nil }
@@ -139,7 +139,7 @@ final class PerKeyWriteQueues {
 
     private func canStart(_ write: Write, in batch: Batch?) -> Bool {
         for _ in write.keys {
-            let key: Key = write.keys[write.awaitedKeyIndex]
+            let key = write.keys[write.awaitedKeyIndex]
             guard writeQueueByKey[key]?.first === write, runningBatchByKey[key] == nil || runningBatchByKey[key] === batch else {
                 return false
             }
@@ -152,7 +152,7 @@ final class PerKeyWriteQueues {
         guard canStart(first, in: nil) else { return }
         let batch = Batch()
         var next: Write? = first
-        var byteCount: Int = 0
+        var byteCount = 0
         while let write = next {
             dequeue(write)
             for key in write.keys { runningBatchByKey[key] = batch }

@@ -27,8 +27,8 @@ final class ShardLayout {
     }
 
     private func routeIndex(of key: Key) -> Int? {
-        var low: Int = 0
-        var high: Int = routes.count
+        var low = 0
+        var high = routes.count
         while low < high {
             if case let middle = (low + high) / 2, routes[middle].keys.ends(before: key) {
                 low = middle + 1
@@ -53,8 +53,8 @@ final class ShardLayout {
     /// For those of `keys` that are moving between shards, finds out which shard serves them now. With nil, it does so for all moving keys.
     /// `completion` gets nil on success, and otherwise the failure.
     func locateMovingKeys(_ keys: Set<Key>?, completion: @escaping (ServiceReply?) -> Void) {
-        let indices: [Int] = keys.map { Set($0.compactMap(routeIndex)).sorted() } ?? Array(routes.indices)
-        let moving: [MovingKeysExecutor] = indices.compactMap { routes[$0].movingKeysExecutor }.filter { !$0.haveKeysArrived }
+        let indices = keys.map { Set($0.compactMap(routeIndex)).sorted() } ?? Array(routes.indices)
+        let moving = indices.compactMap { routes[$0].movingKeysExecutor }.filter { !$0.haveKeysArrived }
         gatherReplies(moving.count) { index, done in
             moving[index].locateKeys(completion: done)
         } then: { replies in

@@ -38,16 +38,16 @@ struct SplitTransaction {
         if command.write?.isFlush == true {
             return layout.rangesByShard.keys.sorted().map { append(command, to: $0) }.last.map(OutcomeSource.singleShard)
         }
-        let keys: [Key] = command.keys.all
-        let holders: [String] = keys.compactMap(layout.servingShard)
+        let keys = command.keys.all
+        let holders = keys.compactMap(layout.servingShard)
         guard holders.count == keys.count, let first = holders.first, command.operation?.hasKeyPatterns != true else { return nil }
         guard holders.contains(where: { $0 != first }) else { return .singleShard(shard: first, index: append(command, to: first).index) }
-        let names: [String] = Set(holders).sorted()
+        let names = Set(holders).sorted()
         if let set = command.operation as? SetStrings, !set.onlyIfAbsent {
-            let pairs: [String: [SetStrings.Pair]] = Dictionary(grouping: zip(holders, set.pairs), by: \.0).mapValues { $0.map(\.1) }
+            let pairs = Dictionary(grouping: zip(holders, set.pairs), by: \.0).mapValues { $0.map(\.1) }
             return names.map { append(.mutation(.write(SetStrings(pairs: pairs[$0] ?? []))), to: $0) }.last.map(OutcomeSource.singleShard)
         }
-        let numbers: [String: Int] = Dictionary(uniqueKeysWithValues: zip(names, names.indices))
+        let numbers = Dictionary(uniqueKeysWithValues: zip(names, names.indices))
         guard let split = FanOutCommand(command, keys: keys, ordinals: holders.compactMap { numbers[$0] }) else { return nil }
         return .mergedFromShards(split, split.shardParts.map { append($0.command, to: names[$0.shardOrdinal]) })
     }
@@ -79,7 +79,7 @@ struct SplitTransaction {
             switch source {
             case .singleShard(let shard, let index): return outcome(shard, index)
             case .mergedFromShards(let split, let parts):
-                let all: [Outcome] = parts.map(outcome)
+                let all = parts.map(outcome)
                 return if case .outcome(let merged) = split.mergeReplies(all.map(ServiceReply.outcome)) { merged } else { all[0] }
             }
         }

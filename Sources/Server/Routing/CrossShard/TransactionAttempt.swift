@@ -98,9 +98,9 @@ final class TransactionAttempt {
     ) {
         invariant(!hasSentPrepares, "an identity is prepared once")
         hasSentPrepares = true
-        let participants: [String] = parts.keys.sorted()
+        let participants = parts.keys.sorted()
         undecidedParticipants = participants
-        let waiting: String? = mayWait && lockedShards.allSatisfy { $0 < participants.last ?? "" } ? participants.last : nil
+        let waiting = mayWait && lockedShards.allSatisfy { $0 < participants.last ?? "" } ? participants.last : nil
         abort(in: lockedShards.filter { parts[$0] == nil })
         var votes = Votes(on: id, of: participants)
         var outcomes: [String: [Outcome]] = [:]
@@ -110,8 +110,8 @@ final class TransactionAttempt {
             let prepare = PrepareRequest(
                 id: id, participants: participants, mayWait: shard == waiting, ranges: part.ranges, transaction: part.transaction)
             shardLinks.sendTwoPhaseCommand(.prepare(prepare), to: shard) { [self] reply in
-                let vote: Vote? = Self.vote(in: reply)
-                let wasDecided: Bool = votes.decision != nil
+                let vote = Self.vote(in: reply)
+                let wasDecided = votes.decision != nil
                 if let vote { votes.add(vote, of: shard) } else { doubt = reply }
                 if case .prepared(_, let own)? = vote { outcomes[shard] = own }
                 // An abort must not overtake its prepare, so each shard is sent the abort only after it has answered the prepare.
@@ -145,8 +145,8 @@ final class TransactionAttempt {
         failed: @escaping (AttemptSetback) -> Void
     ) {
         invariant(slots.map(\.shard) == parts.keys.sorted(), "a commit has the vote of every participant")
-        var outcomes: [String: [Outcome]] = known
-        var isLost: Bool = false
+        var outcomes = known
+        var isLost = false
         coordinator.commitSender.sendCommit(id, slots, lockedKeys: parts.mapValues { Command.query(.transaction($0.transaction)).keys.all })
         {
             shard, reply in

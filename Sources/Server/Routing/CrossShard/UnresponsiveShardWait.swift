@@ -28,13 +28,13 @@ final class UnresponsiveShardWait: CoordinatorTask {
     func tick() {}
 
     func begin() {
-        let number: UInt64 = coordinator.registerTask(self)
+        let number = coordinator.registerTask(self)
         let finish: (ServiceReply?) -> Void = { [self] failure in
             coordinator.unregister(task: number)
             completion(failure)
         }
         // Locate the keys again, since they may have moved away from the shard that does not answer.
-        let layout: ShardLayout = coordinator.currentShardLayout()
+        let layout = coordinator.currentShardLayout()
         layout.locateMovingKeys(Set(waitingWrite.keys)) { [self] failure in
             guard failure == nil else { return finish(failure) }
             coordinator.shardLinks.checkAvailability(Set(waitingWrite.keys.compactMap(layout.servingShard)).sorted(), completion: finish)

@@ -24,7 +24,7 @@ struct FanOutCommand {
     /// Returns nil if the command has to be atomic as a whole, and so can't be split. `ordinals` has the index of each key's shard.
     init?(_ command: Command, keys: [[UInt8]], ordinals: [Int]) {
         invariant(keys.count == ordinals.count, "every key has a shard")
-        let operation: (any SplitsByShard)? = command.operation as? any SplitsByShard
+        let operation = command.operation as? any SplitsByShard
         guard operation != nil || command == .query(.modifiedSlots(keys: keys)) else { return nil }
         func make(_ keys: [Key]) -> Command {
             guard let part = operation.map({ type(of: $0).init(keys: keys) }) else { return .query(.modifiedSlots(keys: keys)) }

@@ -16,11 +16,11 @@ struct MultiShardBlockingWait {
 
     /// Returns nil unless the command starts or cancels a blocking wait. `ordinals` has the index of each key's shard.
     init?(_ command: Command, ordinals: [Int]) {
-        let whole: AwaitElements? = command.operation as? AwaitElements
+        let whole = command.operation as? AwaitElements
         guard let arrival = whole?.arrival ?? (command.operation as? StopAwaiting)?.arrival else { return nil }
-        let keys: [Key] = command.keys.all
+        let keys = command.keys.all
         for (ordinal, positions) in Dictionary(grouping: ordinals.indices, by: { ordinals[$0] }).sorted(by: { $0.key < $1.key }) {
-            var wait: AwaitElements? = whole
+            var wait = whole
             wait?.keys = positions.map { keys[$0] }
             if case .entries(let ids)? = whole?.awaited { wait?.awaited = .entries(positions.map { ids[$0] }) }
             shardRequests.append((ordinal, wait, StopAwaiting(keys: positions.map { keys[$0] }, arrival: arrival)))
@@ -29,8 +29,8 @@ struct MultiShardBlockingWait {
 
     /// Sends each shard its request, and passes on the reply that ends the wait. Each request's `ordinal` is an index into `shards`.
     func execute(at shards: [any CommandExecutor], clock: RouterClock, completion: @escaping (ServiceReply) -> Void) {
-        var answerCount: Int = 0
-        var isOver: Bool = false
+        var answerCount = 0
+        var isOver = false
         for part in shardRequests where !isOver || part.wait == nil {
             shards[part.ordinal].execute(.query(.read(part.wait ?? part.stop)), isLocal: false) { reply in
                 guard !isOver else { return }
@@ -38,7 +38,7 @@ struct MultiShardBlockingWait {
                 // The reply 0 means that the keys have valid types but no elements yet. After it, the client no longer fails on a key of a
                 // wrong type. So on a client's first wait, pass 0 on only once every leader has replied 0 for its own keys. Pass any other
                 // reply on immediately.
-                let isLast: Bool = reply != .outcome(.integer(0)) || part.wait?.hasWaited != false || answerCount == shardRequests.count
+                let isLast = reply != .outcome(.integer(0)) || part.wait?.hasWaited != false || answerCount == shardRequests.count
                 isOver = isLast
                 if answerCount == 1 { cancelWaitAtOtherShards(at: shards, besides: part.ordinal) }
                 guard !isLast else { return completion(reply) }

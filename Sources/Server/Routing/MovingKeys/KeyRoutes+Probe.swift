@@ -10,9 +10,9 @@ extension KeyRoutes {
     func findUnreadableShards(
         _ doubted: Set<ShardID>, within timeout: TimeSpan, _ clock: RouterClock, completion: @escaping (Set<ShardID>) -> Void
     ) {
-        let probed: [Route] = routes.filter { !doubted.isDisjoint(with: $0.ownersOldestFirst) }
+        let probed = routes.filter { !doubted.isDisjoint(with: $0.ownersOldestFirst) }
         var unanswered = Set<Int>(probed.indices)
-        var isFinished: Bool = false
+        var isFinished = false
         func finish() {
             guard !isFinished else { return }
             isFinished = true
@@ -32,7 +32,7 @@ extension KeyRoutes {
     private func sendTestRead(along route: Route, completion: @escaping (ServiceReply) -> Void) {
         if let arriving = route.movingKeysExecutor, !arriving.haveKeysArrived { return arriving.locateKeys(completion: completion) }
         guard let owner = route.ownersOldestFirst.last else { return completion(.keysElsewhere) }
-        let inherited: [RangeFromRemovedShard] = unprobedRangesFromRemovedShards.filter { route.keys.contains($0.firstKey) }
+        let inherited = unprobedRangesFromRemovedShards.filter { route.keys.contains($0.firstKey) }
         // If there is no move of these keys to confirm, any answer from their shard is enough. The test read names no keys, so that no lock
         // can delay it.
         guard route.movingKeysExecutor != nil || !inherited.isEmpty else {

@@ -54,7 +54,7 @@ final class KeyRoutes {
             executorByShardID[shard.id] = executor
         }
         for shard in cluster.removedShards { executorByShardID[shard.id] = RemovedShard() }
-        var earlier: ArraySlice<Route> = routes[...]
+        var earlier = routes[...]
         routes = cluster.history.routes.map { stretch in
             earlier = earlier.drop { $0.keys.ends(before: stretch.keys.lower) }
             return makeRoute(stretch, after: earlier.prefix { $0.keys.overlaps(stretch.keys) }, cluster, timeMax)
@@ -62,7 +62,7 @@ final class KeyRoutes {
         unprobedRangesFromRemovedShards = cluster.removedShards.isEmpty ? [] : Self.rangesFromRemovedShards(in: cluster.history)
         keyRangeExecutors = cluster.shards.map { shardExecutor($0.id) }
         routesByMergeTarget = keyRangeExecutors.map { _ in [] }
-        let byOwner: [ShardID?: [Int]] = Dictionary(grouping: routes.indices) { routes[$0].ownersOldestFirst.last }
+        let byOwner = Dictionary(grouping: routes.indices) { routes[$0].ownersOldestFirst.last }
         for (ordinal, shard) in cluster.shards.enumerated() {
             guard let own = byOwner[shard.id], let last = own.last else { continue }
             routes[last].executorIndex = ordinal
@@ -92,7 +92,7 @@ final class KeyRoutes {
         if earlier.count == 1, let same = earlier.first, same.ownersOldestFirst == stretch.holders, same.keys.lower == stretch.keys.lower {
             return Route(keys: stretch.keys, ownersOldestFirst: same.ownersOldestFirst, movingKeysExecutor: same.movingKeysExecutor)
         }
-        let busy: [MovingKeysExecutor] = earlier.compactMap(\.movingKeysExecutor).filter { !$0.isIdle }
+        let busy = earlier.compactMap(\.movingKeysExecutor).filter { !$0.isIdle }
         guard stretch.holders.count > 1 || !busy.isEmpty else {
             return Route(keys: stretch.keys, ownersOldestFirst: stretch.holders, movingKeysExecutor: nil)
         }
@@ -136,7 +136,7 @@ final class KeyRoutes {
         var stages: [[Int]] = []
         var indices: [ShardID: Int] = [:]
         for (ordinal, shard) in cluster.shards.enumerated() {
-            let index: Int = (sources[shard.id]?.compactMap { indices[$0] }.max() ?? -1) + 1
+            let index = (sources[shard.id]?.compactMap { indices[$0] }.max() ?? -1) + 1
             indices[shard.id] = index
             if index < stages.count { stages[index].append(ordinal) } else { stages.append([ordinal]) }
         }

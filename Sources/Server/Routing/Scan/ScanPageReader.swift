@@ -33,7 +33,7 @@ struct ScanPageReader {
             guard let following = step.nextCursor(nextRowID: next) else {
                 return completion(.failed(.unavailable("row ids above \(ScanCursor.rowIDMax) can't be scanned")))
             }
-            let keys: [Key] = found.isEmpty ? more : found + more
+            let keys = found.isEmpty ? more : found + more
             guard next == 0, following != 0, keys.count < requestedKeyCount, shardCount < Self.shardsPerPageMax,
                 now() - begunAt < Self.timeBudgetPerPage
             else {

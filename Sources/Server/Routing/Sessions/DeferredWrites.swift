@@ -48,7 +48,7 @@ struct DeferredWrites {
 
     func waitingCommands(at now: Instant) -> [WaitingCommand] {
         writes.values.map { write in
-            let connection: ConnectionID? = write.pendingWrite.connection.isRealClientConnection ? write.pendingWrite.connection : nil
+            let connection = write.pendingWrite.connection.isRealClientConnection ? write.pendingWrite.connection : nil
             return WaitingCommand(
                 .log, for: .lockedKeys, timeWaited: now - write.deferredAt, firstKey: write.pendingWrite.mutation.keys.all.first,
                 connection: connection)
@@ -90,14 +90,14 @@ struct DeferredWrites {
     /// Removes the writes that the leader has not confirmed as still waiting for a whole `timeout`. Returns the remaining writes (`open`),
     /// those that have waited so long that they should be cancelled (`overdue`), and the completions of the removed ones (`lost`).
     mutating func processTimeouts(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
-        let ids: [CommandID] = writes.keys.sorted()
+        let ids = writes.keys.sorted()
         if let (answered, time) = answeredSinceLastPoll.take() {
             for (id, write) in writes where id.session == answered.session && id > answered {
                 writes[id]?.presumedLostAt = max(write.presumedLostAt, time + timeout)
             }
         }
-        let lost: [Completion] = ids.filter { writes[$0]?.presumedLostAt ?? now <= now }.compactMap { remove($0)?.completion }
-        let overdue: [CommandID] = ids.filter { writes[$0]?.nextCancelRequestAt ?? .distantFuture <= now }
+        let lost = ids.filter { writes[$0]?.presumedLostAt ?? now <= now }.compactMap { remove($0)?.completion }
+        let overdue = ids.filter { writes[$0]?.nextCancelRequestAt ?? .distantFuture <= now }
         for id in overdue { writes[id]?.nextCancelRequestAt = now + timeout }
         nextOutcomePollAt = writes.isEmpty ? .distantFuture : now + outcomePollInterval
         return (ids.filter { writes[$0] != nil }, overdue, lost)

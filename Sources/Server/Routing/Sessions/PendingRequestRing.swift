@@ -37,7 +37,7 @@ struct PendingRequestRing<Element> {
     subscript(number: UInt64) -> Element? {
         if number >= firstCellNumber { return number < nextNumber ? cells[Int(number - firstCellNumber)] : nil }
         guard number >= lowestUnansweredNumber else { return nil }
-        let index: Int = indexOfFirstOvertaken(from: number)
+        let index = indexOfFirstOvertaken(from: number)
         return index < overtaken.count && overtaken[index].number == number ? overtaken[index].element : nil
     }
 
@@ -46,7 +46,7 @@ struct PendingRequestRing<Element> {
         if number < firstCellNumber, case let index = indexOfFirstOvertaken(from: number), index < overtaken.count {
             return overtaken[index].number
         }
-        var next: UInt64 = min(max(number, firstCellNumber), nextNumber)
+        var next = min(max(number, firstCellNumber), nextNumber)
         while next < nextNumber, cells[Int(next - firstCellNumber)] == nil { next += 1 }
         return next
     }
@@ -59,7 +59,7 @@ struct PendingRequestRing<Element> {
             cells[Int(number - firstCellNumber)] = nil
         }
         unansweredCount -= 1
-        let areCellsSparse: Bool = cells.count > 2 * unansweredCount + Self.answeredCellsMax
+        let areCellsSparse = cells.count > 2 * unansweredCount + Self.answeredCellsMax
         while let first = cells.first, first == nil || areCellsSparse {
             if let first { overtaken.append((firstCellNumber, first)) }
             cells.removeFirst()
@@ -76,9 +76,9 @@ struct PendingRequestRing<Element> {
     }
 
     private func indexOfFirstOvertaken(from number: UInt64) -> Int {
-        var range: Range<Int> = overtaken.indices
+        var range = overtaken.indices
         while !range.isEmpty {
-            let middle: Int = range.lowerBound + range.count / 2
+            let middle = range.lowerBound + range.count / 2
             range = overtaken[middle].number < number ? middle + 1..<range.upperBound : range.lowerBound..<middle
         }
         return range.lowerBound

@@ -208,8 +208,8 @@ final class ShardClient {
     }
 
     private func retryAtSameLeader() {
-        let first: UInt64 = pendingWrites.lowestUnansweredNumber
-        let partial: WriteSendPass? = connectionsToRetry.map { sendPass.repeated(from: first, for: $0) }
+        let first = pendingWrites.lowestUnansweredNumber
+        let partial = connectionsToRetry.map { sendPass.repeated(from: first, for: $0) }
         resend(in: partial ?? WriteSendPass(from: first, skipResendBelowSequence: sendPass.skipResendBelowSequence))
     }
 
@@ -229,16 +229,16 @@ final class ShardClient {
     private func sendPendingWrites() {
         sendPass.advanceSendWindowStart(in: pendingWrites)
         guard sendPass.nextSequenceToSend < pendingWrites.nextNumber, let leader, let id = session.id, retryAt == nil else { return }
-        let now: Instant = timing.now
+        let now = timing.now
         // The shard stores the outcomes of all writes from `base` on, but at most `Sessions.outcomesMax` for a session. So send no write
         // that is further ahead than that.
-        let base: UInt64 = max(pendingWrites.lowestUnansweredNumber, lastKeepSession.answered)
-        let end: UInt64 = min(pendingWrites.nextNumber, base + UInt64(Sessions.outcomesMax))
+        let base = max(pendingWrites.lowestUnansweredNumber, lastKeepSession.answered)
+        let end = min(pendingWrites.nextNumber, base + UInt64(Sessions.outcomesMax))
         while sendPass.nextSequenceToSend < end,
             sendPass.nextSequenceToSend < sendPass.sendWindowStartSequence
                 || sendPass.nextSequenceToSend - sendPass.sendWindowStartSequence < sendWindow
         {
-            let number: UInt64 = sendPass.nextSequenceToSend
+            let number = sendPass.nextSequenceToSend
             guard let write = pendingWrites[number] else {
                 sendPass.nextSequenceToSend = pendingWrites.firstUnansweredNumber(from: number)
                 continue
@@ -301,7 +301,7 @@ final class ShardClient {
                 handleRefusal(pending, refusal, by: sender)
             }
         case .answerTooLarge(let token, let byteCount):
-            let text: String = "the answer of \(byteCount) bytes is more than one node sends another: ask for less at once"
+            let text = "the answer of \(byteCount) bytes is more than one node sends another: ask for less at once"
             if let pending = pendingQueries[token] { pendingQueries.finish(pending, with: .failed(.tooLarge(text))) }
         case .propose, .query, .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .snapshotInProgress, .tableHash, .rowsHashWanted,
             .rowsHash, .noReplica,
@@ -433,7 +433,7 @@ final class ShardClient {
     /// have to follow it. Those are safe to retry in a new session.
     private func handleLostSession(at sequence: UInt64) {
         guard let refused = pendingWrites[sequence], let id = session.id else { return }
-        let mayBePassed: Bool = refused.predecessorSequence != nil
+        let mayBePassed = refused.predecessorSequence != nil
         refused.wasRefusedForExpiredSession = true
         if refused.possiblyAppliedSendCount <= 1 {
             for number in mayBePassed ? [sequence] : pendingWrites.unansweredNumbers where number >= sequence {
@@ -519,7 +519,7 @@ final class ShardClient {
     /// When the oldest write or query in flight has gone unanswered for so long that everything is sent again.
     private var resendDueAt: Instant {
         guard leader != nil else { return .distantFuture }
-        let query: Instant? = pendingQueries.oldestQuerySentAt.map { $0 + resendTimeout }
+        let query = pendingQueries.oldestQuerySentAt.map { $0 + resendTimeout }
         return min(
             min(resendDueAt(pendingWrites.lowestUnansweredNumber), resendDueAt(sendPass.sendWindowStartSequence)),
             query ?? .distantFuture)
@@ -571,7 +571,7 @@ final class ShardClient {
         let sent = pendingWrites.unansweredNumbers.prefix { [end = sendPass.nextSequenceToSend] in $0 < end }
             .compactMap { pendingWrites[$0] }
         func byteCount(of writes: [PendingWrite]) -> Int { writes.reduce(0) { $0 + $1.encodedByteCount } }
-        let onTheirWay: [PendingWrite] = hasLostStream || leader == localNode ? [] : sent.filter { !$0.isQueuedAtLeader }
+        let onTheirWay = hasLostStream || leader == localNode ? [] : sent.filter { !$0.isQueuedAtLeader }
         // A node without a replica has no other way to notice that the leader is gone. Any node leaves time for a second attempt.
         if !leaderSearch.isAskingPeers, let oldest = onTheirWay.first {
             let transit = TimeSpan.milliseconds(Int64(byteCount(of: onTheirWay) / Self.bytesPerMillisecondMin))

@@ -69,11 +69,11 @@ struct WriteSendPass {
     ) -> (
         message: UInt64, command: UInt64
     ) {
-        let number: UInt64 = nextSequenceToSend
+        let number = nextSequenceToSend
         invariant(writes[number] === write, "a run sends writes in the order of their sequence numbers")
         nextSequenceToSend += 1
         write.predecessorSequence = nil
-        let message: UInt64 = lastSentSequence
+        let message = lastSentSequence
         // The leader may have applied a skipped write meanwhile, and would then refuse a message that names it.
         if partial == nil || !skips(write, at: number) { lastSentSequence = number }
         guard write.completion != nil else { return (message, level >= .v4 ? 0 : lastSequenceWithStoredOutcome) }
@@ -85,8 +85,8 @@ struct WriteSendPass {
             lastSequenceByConnection = lastSequenceByConnection.filter { writes[$0.value] != nil }
             connectionPruneThreshold = max(2 * lastSequenceByConnection.count, Self.initialPruneThreshold)
         }
-        let ofSession: UInt64 = exchange(&lastSequenceWithStoredOutcome, with: number)
-        let ofConnection: UInt64 = lastSequenceByConnection.updateValue(number, forKey: write.connection) ?? 0
+        let ofSession = exchange(&lastSequenceWithStoredOutcome, with: number)
+        let ofConnection = lastSequenceByConnection.updateValue(number, forKey: write.connection) ?? 0
         guard level >= .v4 else { return (message, ofSession) }
         write.predecessorSequence = max(writes[ofConnection] == nil ? 0 : ofConnection, lastDeferred < number ? lastDeferred : 0)
         return (message, write.predecessorSequence ?? 0)

@@ -92,7 +92,7 @@ package final class ShardClients: ClientPort {
         case .procedure(let procedure) where procedure.position != .amongCommands: return existingOrNewClient(&procedureClient)
         case .twoPhase(let step) where step.takesLocks: return existingOrNewClient(&lockClient)
         case .twoPhase, .cancel, .transfer:
-            let control: ShardClient = existingOrNewClient(&commitAndCancelClient)
+            let control = existingOrNewClient(&commitAndCancelClient)
             // After a step of a split or a merge, this client may never be used again. So let its session expire, instead of renewing it.
             if case .transfer = mutation { control.keepsIdleSessionAlive = false } else { control.keepsIdleSessionAlive = true }
             return control

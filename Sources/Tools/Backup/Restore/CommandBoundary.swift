@@ -87,7 +87,7 @@ struct CommandBoundary {
     /// The slot of the shard's part of the command. For a non-transactional flush, that is the flush nearest in time. If the part was
     /// retried, its first entry counts.
     private func part(in shard: LoggedShard) throws(StorageError) -> Slot? {
-        let own: Slot? = shard.name == named.name ? name.slot : nil
+        let own = shard.name == named.name ? name.slot : nil
         guard let command, isFlush || own == nil && command.mutation.prepareRequest?.participants.contains(shard.name) == true else {
             return own
         }
@@ -95,29 +95,29 @@ struct CommandBoundary {
         try shard.log.forEachEntryBatch(through: shard.log.lastSlot) { entries in
             for row in entries {
                 guard let other = row.entry.command else { continue }
-                let otherTime: UInt64 = shard.times.estimatedUnixMilliseconds(of: row)
-                let distance: UInt64 = max(otherTime, time) - min(otherTime, time)
+                let otherTime = shard.times.estimatedUnixMilliseconds(of: row)
+                let distance = max(otherTime, time) - min(otherTime, time)
                 let isPart: Bool =
                     transaction.map { other.mutation.prepareRequest?.id == $0 }
                     ?? (distance <= Self.flushMilliseconds && other.mutation == command.mutation)
                 if isPart { found.append((row.slot, distance, other.id)) }
             }
         }
-        let id: CommandID? = found.filter { $0.slot == own ?? $0.slot }.min { $0.distance < $1.distance }?.id
+        let id = found.filter { $0.slot == own ?? $0.slot }.min { $0.distance < $1.distance }?.id
         return found.first { $0.id == id }?.slot
     }
 
     /// The end of a shard that has no part of the command. No log orders commands across shards, so stamps decide. Records a doubt where
     /// they can't: if they come from two clocks, or the commands may belong to one pipeline.
     private mutating func endByTime(of shard: LoggedShard) throws -> Slot {
-        var end: Slot = try shard.end(at: time)
+        var end = try shard.end(at: time)
         guard !isFlush, let kind = (name.position == nil ? commands.first : commands.last)?.commandNames.first else {
             return end
         }
         try shard.log.forEachEntryBatch(after: shard.start, through: shard.log.lastSlot) { entries in
             for row in entries {
-                let otherTime: UInt64 = shard.times.estimatedUnixMilliseconds(of: row)
-                let distance: UInt64 = max(otherTime, time) - min(otherTime, time)
+                let otherTime = shard.times.estimatedUnixMilliseconds(of: row)
+                let distance = max(otherTime, time) - min(otherTime, time)
                 // Skip a transaction that has a part in the named shard, whose log already orders it.
                 guard distance <= EntryWriteTimes.clockSkewMillisecondsMax, let other = row.entry.command,
                     other.mutation.prepareRequest?.participants.contains(named.name) != true
@@ -166,15 +166,15 @@ struct CommandBoundary {
         // A flush conflicts with every command in flight, but none of those had been answered when it arrived.
         for shard in shards where !isFlush {
             guard let anchor = anchors[shard.name], let part = try shard.log.entry(at: anchor.next)?.command else { continue }
-            let keys: [Key] = (shard.name == named.name ? commands : part.mutation.loggedCommands).flatMap(\.writtenKeys)
+            let keys = (shard.name == named.name ? commands : part.mutation.loggedCommands).flatMap(\.writtenKeys)
             let used = ReadWriteSet(keys, isExclusive: false)
             var skipsWrite = false
             try shard.log.forEachEntryBatch(after: Slot(cut.slots[shard.name] ?? 0), through: anchor) { entries in
                 skipsWrite =
                     skipsWrite || entries.contains { $0.entry.command.map { ReadWriteSet(.mutation($0.mutation)).overlaps(used) } == true }
             }
-            let deferred: DeferredCommands = try shard.table.deferredCommands()
-            let holders: [TransactionID] = deferred.parts.all.map(\.open).filter { $0.locks.overlaps(used) }.map(\.id)
+            let deferred = try shard.table.deferredCommands()
+            let holders = deferred.parts.all.map(\.open).filter { $0.locks.overlaps(used) }.map(\.id)
             // The commands that wait for the named transaction's own locks come after it.
             let waits =
                 try !holders.contains { $0 == transaction }

@@ -23,8 +23,8 @@ package struct FollowedGeneration: Sendable {
     static func find(_ point: RestorePoint, in path: String, salvages: Bool = false) throws -> FollowedGeneration? {
         // In a copy of a running follower's directory, a truncated snapshot is normal, and the previous generation is complete.
         if salvages, let whole = try? find(point, in: path) { return whole }
-        let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(inCopy: path)
-        let unlisted: [String] = FollowManifest.generations(in: path).filter { !listed.map(\.directory).contains($0) }
+        let listed = try FollowManifest.all(inCopy: path)
+        let unlisted = FollowManifest.generations(in: path).filter { !listed.map(\.directory).contains($0) }
         guard !listed.isEmpty else {
             guard let first = unlisted.first else { return nil }
             throw ExitFailure.configuration("\(first) has no complete restore point: wait for the follower, or copy its directory again")
@@ -50,7 +50,7 @@ package struct FollowedGeneration: Sendable {
                 all[0].hold = hold
             }
             guard let shortfall = copy.shortfall else { continue }
-            let time: String? = copy.manifest.map { TimeText.of($0.until) }
+            let time = copy.manifest.map { TimeText.of($0.until) }
             guard !copy.isDamaged || point != .end || salvages else {
                 throw ExitFailure.inputOutput("\(shortfall); --until \(time ?? "with an instant of an earlier generation") does without it")
             }
@@ -61,9 +61,9 @@ package struct FollowedGeneration: Sendable {
         guard let newest = all.max(by: { $0.manifest.until < $1.manifest.until }) else {
             throw ExitFailure.inputOutput("\(notes[0]); if this is a copy, copy the follower's directory again")
         }
-        var found: FollowedGeneration = point == .end ? newest : try choose(point, among: all, in: path)
+        var found = point == .end ? newest : try choose(point, among: all, in: path)
         for (former, next) in zip(listed.prefix { $0.directory != found.directory }, listed.dropFirst()) where point == .end {
-            let overlaps: Bool = former.manifest.since...former.manifest.until ~= next.manifest.since
+            let overlaps = former.manifest.since...former.manifest.until ~= next.manifest.since
             guard !overlaps, !next.manifest.continues(former.manifest) else { continue }
             notes.append(
                 "THE CLUSTER HAS BEGUN AGAIN after \(TimeText.of(former.manifest.until)), empty or restored, and this restores the later one: "
@@ -75,8 +75,8 @@ package struct FollowedGeneration: Sendable {
     }
 
     private static func choose(_ point: RestorePoint, among all: [FollowedGeneration], in path: String) throws -> FollowedGeneration {
-        let reaching: [FollowedGeneration] = try all.filter { try $0.reaches(point) }
-        let flushing: [FollowedGeneration] = try reaching.filter { try $0.entry(at: point)?.row.entry.flush != nil }
+        let reaching = try all.filter { try $0.reaches(point) }
+        let flushing = try reaching.filter { try $0.entry(at: point)?.row.entry.flush != nil }
         if case let candidates = flushing.isEmpty ? reaching : flushing, var newest = candidates.last {
             // A restored cluster reuses the same slots.
             if let other = try candidates.first(where: {
@@ -92,10 +92,10 @@ package struct FollowedGeneration: Sendable {
         }
         var spans: [ClosedRange<UInt64>] = []
         for manifest in all.map(\.manifest) {
-            let former: ClosedRange<UInt64>? = spans.last?.contains(manifest.since) == true ? spans.popLast() : nil
+            let former = spans.last?.contains(manifest.since) == true ? spans.popLast() : nil
             spans.append((former?.lowerBound ?? manifest.since)...max(manifest.until, former?.upperBound ?? 0))
         }
-        let times: String = spans.map { "from \(TimeText.of($0.lowerBound)) to \(TimeText.of($0.upperBound))" }.joined(separator: ", and ")
+        let times = spans.map { "from \(TimeText.of($0.lowerBound)) to \(TimeText.of($0.upperBound))" }.joined(separator: ", and ")
         guard case .until(let time) = point else {
             throw ExitFailure.configuration("\(path) has no such entry: write SHARD:SLOT as the node's log says it; it reaches \(times)")
         }
@@ -115,7 +115,7 @@ package struct FollowedGeneration: Sendable {
     /// The entry that the point names, with its log. Nil if it is not in this generation.
     private func entry(at point: RestorePoint) throws(StorageError) -> (row: SlottedEntry, log: BackupLog)? {
         guard case .before(let name) = point, let shard = manifest.shard(with: name) else { return nil }
-        let log: BackupLog = manifest.log(of: shard, in: directory, .onRealFileSystem())
+        let log = manifest.log(of: shard, in: directory, .onRealFileSystem())
         return try log.entry(at: name.slot).map { (SlottedEntry(slot: name.slot, entry: $0), log) }
     }
 
@@ -123,7 +123,7 @@ package struct FollowedGeneration: Sendable {
     func checkFiles() throws(ExitFailure) { for shard in manifest.shards where shard.slot > 0 { try checkSnapshot(of: shard) } }
 
     func checkSnapshot(of shard: FollowManifest.Shard) throws(ExitFailure) {
-        let path: String = FollowManifest.tablePath(of: shard.name, in: directory)
+        let path = FollowManifest.tablePath(of: shard.name, in: directory)
         try BackupManifest.check(path, bytes: shard.bytes, hash: shard.hash, shard.seal, listedIn: FollowManifest.name)
     }
 

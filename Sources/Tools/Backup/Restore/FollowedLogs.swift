@@ -70,7 +70,7 @@ package struct FollowedLogs {
         var all = try FollowManifest.all(inCopy: path)
         if let index = all.firstIndex(where: { $0.directory == last }) { all.removeLast(all.count - index - 1) }
         // A snapshot may contain entries from a leader whose clock was ahead.
-        let first: Int = all.lastIndex { $0.manifest.since + EntryWriteTimes.clockSkewMillisecondsMax <= time } ?? 0
+        let first = all.lastIndex { $0.manifest.since + EntryWriteTimes.clockSkewMillisecondsMax <= time } ?? 0
         oldest = all.prefix(first).first?.manifest.since
         hold = all.dropFirst(first).first.map { GenerationHold($0.directory) }
         var former: FollowManifest?
@@ -90,7 +90,7 @@ package struct FollowedLogs {
     package static func time(before name: CommandName, in path: String) throws -> UInt64? {
         let found: [(directory: String, entry: Entry, since: UInt64)] = try FollowManifest.all(inCopy: path).compactMap {
             directory, manifest in
-            let log: BackupLog? = manifest.shard(with: name).map { manifest.log(of: $0, in: directory, .onRealFileSystem()) }
+            let log = manifest.shard(with: name).map { manifest.log(of: $0, in: directory, .onRealFileSystem()) }
             return try log?.entry(at: name.slot).map { (directory, $0, manifest.since) }
         }
         guard let last = found.last else { return nil }
@@ -98,8 +98,8 @@ package struct FollowedLogs {
         if let other = found.first(where: { $0.entry.stamp != last.entry.stamp }) {
             throw ExitFailure.configuration("\(other.directory) and \(last.directory) have different entries at \(name): name one of them")
         }
-        let stamp: UInt64 = last.entry.stamp.rawValue
-        let earliest: UInt64 = last.entry.command?.mutation.prepareRequest == nil ? .max : stamp - min(stamp, partsSpreadMilliseconds)
+        let stamp = last.entry.stamp.rawValue
+        let earliest = last.entry.command?.mutation.prepareRequest == nil ? .max : stamp - min(stamp, partsSpreadMilliseconds)
         return min(earliest, last.since + EntryWriteTimes.clockSkewMillisecondsMax)
     }
 

@@ -20,7 +20,7 @@ package struct GenerationCopy {
         }
         shortfall = salvages ? nil : listed.missingSnapshot(in: directory, environment.fileSystem)
         guard shortfall == nil else { return }
-        var held: FollowManifest = listed
+        var held = listed
         for (index, shard) in listed.shards.enumerated() {
             let (last, damage): (SlottedEntry?, StorageError?) = try listed.log(of: shard, in: directory, environment).lastReadableEntry()
             held.shards[index].end = last?.slot.rawValue ?? shard.slot
@@ -51,14 +51,14 @@ package struct GenerationCopy {
     private static func lastRound(within held: FollowManifest, in directory: String, _ files: any StorageFileSystem)
         throws(StorageError) -> FollowManifest?
     {
-        let limits: [String: UInt64] = held.ends
+        let limits = held.ends
         func isHeld(_ round: FollowManifest) -> Bool {
             round.shards.allSatisfy { $0.end <= limits[$0.name] ?? 0 } && round.usersVersion ?? -1 <= held.usersVersion ?? -1
         }
-        let round: FollowManifest? = try RoundFiles(in: directory, files).last(where: isHeld) ?? FollowManifest.first(in: directory, files)
+        let round = try RoundFiles(in: directory, files).last(where: isHeld) ?? FollowManifest.first(in: directory, files)
         guard let round, isHeld(round), round.until >= held.since else { return nil }
-        let ends: [String: UInt64] = round.ends
-        var manifest: FollowManifest = held
+        let ends = round.ends
+        var manifest = held
         manifest.until = round.until
         for (index, shard) in held.shards.enumerated() { manifest.shards[index].end = max(shard.slot, ends[shard.name] ?? 0) }
         return manifest

@@ -14,7 +14,7 @@ package final class GenerationHold: Sendable {
     deinit { if descriptor >= 0 { close(descriptor) } }
 
     static func isHeld(_ directory: String) -> Bool {
-        let descriptor: Int32 = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
         return flock(descriptor, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK

@@ -15,7 +15,7 @@ package struct KeyHolders {
     /// During a handover, neither shard serves the keys. The source has their latest state until the receiver has opened.
     package init(_ transfers: [String: KeyTransfers]) {
         self.transfers = transfers
-        let byNumber: [UInt32: KeyTransfers] = Dictionary(transfers.map { (ShardID(name: $0).rawValue, $1) }) { $1 }
+        let byNumber = Dictionary(transfers.map { (ShardID(name: $0).rawValue, $1) }) { $1 }
         var ranges: [String: [KeyBounds]] = [:]
         for (name, own) in transfers {
             let between: [KeyTransfer] = own.all.filter { transfer in
@@ -32,11 +32,11 @@ package struct KeyHolders {
         self.init(transfers)
         for stretch in cluster.history.stretches {
             let keys = KeyBounds(stretch.keys)
-            var isReceived: Bool = false
-            var isHeld: Bool = false
+            var isReceived = false
+            var isHeld = false
             for shard in stretch.holders.reversed().compactMap({ cluster.history[$0] }) {
                 guard let own = transfers[shard.name], let held = ranges[shard.name] else { continue }
-                let holds: Bool = held.contains { $0.contains(keys.lower) }
+                let holds = held.contains { $0.contains(keys.lower) }
                 if holds, isReceived { lagging.insert(shard.name) }
                 if isHeld { ranges[shard.name] = held.flatMap { $0.subtracting(keys) } }
                 // A table that does not know its range yet claims all keys.
@@ -70,7 +70,7 @@ package struct KeyHolders {
             }
             guard let keys = missing.first else { continue }
             // An outdated cluster file does not know of a split, but the table does.
-            let haveLeft: Bool = transfers[origin.name]?.all.contains { $0.hasLeft && $0.keys.contains(keys.lower) } ?? false
+            let haveLeft = transfers[origin.name]?.all.contains { $0.hasLeft && $0.keys.contains(keys.lower) } ?? false
             guard haveLeft || origin.isRemoved || cluster.history.family(of: origin).count > 1 || origin.target != nil else {
                 continue
             }

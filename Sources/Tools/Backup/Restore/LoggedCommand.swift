@@ -63,7 +63,7 @@ extension Mutation {
         guard let transaction else { return [] }
         let groups = Dictionary(grouping: transaction.commands.indices, by: transaction.position(ofCommandAt:))
         return groups.sorted { $0.value[0] < $1.value[0] }.map { position, indexes in
-            let writes: [AnyWrite] = indexes.compactMap { transaction.commands[$0].write }
+            let writes = indexes.compactMap { transaction.commands[$0].write }
             return LoggedCommand(
                 position: position, writes: writes,
                 isResult: transaction.reply != nil && !writes.allSatisfy { $0.operation is any PopOperation })

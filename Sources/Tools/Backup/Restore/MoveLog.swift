@@ -39,7 +39,7 @@ struct MoveLog {
     }
 
     private mutating func take(_ command: TransferCommand, at slot: UInt64) {
-        let link: KeyTransfer.Link = command.link
+        let link = command.link
         switch command.step {
         case .handOver(_, let attempt):
             handOvers[link, default: [:]][attempt] = (handOvers[link]?[attempt]?.lowerBound ?? slot)...slot
@@ -74,8 +74,8 @@ struct MoveLog {
     /// ends before its handover.
     static func steps(_ logs: [String: MoveLog], of cluster: ClusterDescription, sourcesMayLag: Bool) -> [MoveStep] {
         (cluster.shards + cluster.removedShards).flatMap { shard -> [MoveStep] in
-            let source: ShardDescription? = shard.source.flatMap { cluster.history[$0] }
-            let target: ShardDescription? = cluster.history.target(of: shard)
+            let source = shard.source.flatMap { cluster.history[$0] }
+            let target = cluster.history.target(of: shard)
             let split: [MoveStep]? = source.map {
                 steps(from: ($0.name, .split(to: shard.id.rawValue)), to: (shard.name, .first), logs, sourcesMayLag)
             }
@@ -91,20 +91,20 @@ struct MoveLog {
         _ sourceMayLag: Bool
     ) -> [MoveStep] {
         guard let giving = logs[source.name], let taking = logs[receiver.name] else { return [] }
-        let given: KeyTransfer? = giving.before[source.link]
-        let opens: Attempts = taking.opens[receiver.link] ?? [:]
+        let given = giving.before[source.link]
+        let opens = taking.opens[receiver.link] ?? [:]
         var steps: [MoveStep] = opens.compactMap { attempt, slots in
             guard given?.stage ?? .copying < .handedOver, given?.attempt ?? 0 <= attempt,
                 given?.attempt != attempt || given?.hasLeft != true
             else { return nil }
-            let slotsBefore: UInt64 = taking.slotsBeforeOfOpens[receiver.link]?[attempt] ?? 0
-            let handOver: UInt64 = giving.lastHandOver(source.link, attempt: attempt, reaching: slotsBefore) ?? .max
+            let slotsBefore = taking.slotsBeforeOfOpens[receiver.link]?[attempt] ?? 0
+            let handOver = giving.lastHandOver(source.link, attempt: attempt, reaching: slotsBefore) ?? .max
             guard handOver != .max || !sourceMayLag else { return nil }
             return MoveStep(
                 own: PreparedSlot(shard: receiver.name, slot: slots.lowerBound), needs: PreparedSlot(shard: source.name, slot: handOver))
         }
         if let removal = giving.removals[source.link], taking.before[receiver.link]?.hasArrived != true {
-            let open: UInt64 = opens.filter { $0.key >= removal.attempt }.values.map(\.upperBound).max() ?? .max
+            let open = opens.filter { $0.key >= removal.attempt }.values.map(\.upperBound).max() ?? .max
             steps.append(
                 MoveStep(own: PreparedSlot(shard: source.name, slot: removal.slot), needs: PreparedSlot(shard: receiver.name, slot: open)))
         }

@@ -64,11 +64,11 @@ package struct NodeRestore {
     /// Fills the directory, and returns `PastTables.loss`. A marker keeps nodes from starting there until this succeeds. Otherwise a node
     /// would start empty after a refused, failed or interrupted restore.
     private func fill(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure) -> ExitFailure? {
-        let plain: String? = try source.backup(of: cluster)
-        let scratch: String = "\(directory)/\(UnfinishedRestoreMarker.scratchFolderName)"
+        let plain = try source.backup(of: cluster)
+        let scratch = "\(directory)/\(UnfinishedRestoreMarker.scratchFolderName)"
         // Run the checks that need not read whole files before creating anything.
         _ = try plain.map { (path) throws(ExitFailure) in try RestorePlan(backup: path, cluster: cluster, node: node.id) }
-        var loss: ExitFailure? = plain.flatMap(source.loss(ofBackup:))
+        var loss = plain.flatMap(source.loss(ofBackup:))
         try failing {
             // The lock creates the directory, and keeps nodes out of it meanwhile.
             let lock = try NodeDirectoryLock(directory: directory)
@@ -104,7 +104,7 @@ package struct NodeRestore {
                 createsReplicaAsWitness: item.shard.witnesses.contains(node.id))
             // Keep the folder private: the copy of a single-file backup holds its users' password hashes until it becomes a table.
             let isPrivate = try StoredACLUsers.json(inBackup: item.path) != nil && mkdir(replica.path, 0o700) == 0
-            let origin: Origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
+            let origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
             if isPrivate {
                 let mode = try FileManager.default.attributesOfItem(atPath: directory).filter { $0.key == .posixPermissions }
                 try? FileManager.default.setAttributes(mode, ofItemAtPath: replica.path)
@@ -117,7 +117,7 @@ package struct NodeRestore {
     /// Writes the node's copy of the users. The node starts with that copy, and writes it into the new cluster's map.
     private func restoreUsers(_ users: SavedUsers?, _ report: (String) -> Void) throws {
         if let users, !users.names.isEmpty {
-            let folder: String = "\(directory)/\(ClusterDescription.mapName)"
+            let folder = "\(directory)/\(ClusterDescription.mapName)"
             try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(folder)
             try users.write(in: folder)
             report("the changes of ACL SETUSER and DELUSER are restored, and override the files for \(NameList.text(users.names))")
@@ -142,7 +142,7 @@ package struct NodeRestore {
     private func storedKeys(of backup: String, _ plan: RestorePlan) throws(StorageError) -> [ShardID: StoredKeyLookup?] {
         var stored: [ShardID: StoredKeyLookup?] = [:]
         for shard in cluster.shards {
-            let path: String = plan.items.first { $0.shard.id == shard.id }?.path ?? "\(backup)/\(shard.name).sqlite"
+            let path = plan.items.first { $0.shard.id == shard.id }?.path ?? "\(backup)/\(shard.name).sqlite"
             if FileLookup.mayExist(path) { stored[shard.id] = try StoredKeyLookup(backup: path) }
         }
         return stored

@@ -17,11 +17,11 @@ enum Resharding {
     /// ranges are read from the tables.
     static func copy(_ sources: [String: String], holding keys: KeyHolders?, into cluster: ClusterDescription, in directory: String) throws
     {
-        let tables: [String: BackupTable] = sources.mapValues { BackupTable(path: $0, environment: .onRealFileSystem()) }
-        let holders: KeyHolders = try keys ?? KeyHolders(tables.mapValues { try $0.keyTransfers() })
-        let stamps: [String: Stamp] = try tables.mapValues { try $0.appliedPosition().stamp }.filter { holders.ranges[$0.key] != nil }
-        let stamp: Stamp = stamps.values.max() ?? .zero
-        let feeds: [ShardFeed] = try cluster.shards.map { try ShardFeed("\(directory)/\($0.name).sqlite", stamp: stamp) }
+        let tables = sources.mapValues { BackupTable(path: $0, environment: .onRealFileSystem()) }
+        let holders = try keys ?? KeyHolders(tables.mapValues { try $0.keyTransfers() })
+        let stamps = try tables.mapValues { try $0.appliedPosition().stamp }.filter { holders.ranges[$0.key] != nil }
+        let stamp = stamps.values.max() ?? .zero
+        let feeds = try cluster.shards.map { try ShardFeed("\(directory)/\($0.name).sqlite", stamp: stamp) }
         var times: [String: UInt64] = [:]
         var libraries: [FunctionLibrary]?
         var progress = PeriodicLine()
@@ -43,7 +43,7 @@ enum Resharding {
                 progress.print("copies the keys of \(name) into the new shards")
             }
         }
-        let time: UInt64 = times.values.max() ?? 0
+        let time = times.values.max() ?? 0
         for (shard, feed) in zip(cluster.shards, feeds) {
             let owner = ReplicaOwner(
                 cluster: cluster.name, nodeName: "", node: NodeID(rawValue: 1), shardName: shard.name, shard: shard.id)
@@ -55,7 +55,7 @@ enum Resharding {
     /// still, so a time in the past is harmless.
     private static func requireOneTime(_ times: [String: UInt64]) throws(ExitFailure) {
         guard let latest = times.max(by: { $0.value < $1.value }), let earliest = times.min(by: { $0.value < $1.value }) else { return }
-        let lead: UInt64 = latest.value - min(latest.value, max(earliest.value, UInt64(Date().timeIntervalSince1970 * 1000)))
+        let lead = latest.value - min(latest.value, max(earliest.value, UInt64(Date().timeIntervalSince1970 * 1000)))
         guard lead > ClockReset.toleratedMilliseconds else { return }
         throw .configuration(
             "the time of \(latest.key) is \(lead / 1000) s ahead of this machine's clock and of \(earliest.key), whose keys would expire early: "
@@ -94,7 +94,7 @@ private final class ShardFeed {
         try send([takeRows()] + loads + [.transfer(.open(attempt: Self.attempt, time: time, slotsBefore: 0))])
         try table.makeEmpty(for: owner)
         try table.rollForward(log, through: log.lastSlot)
-        let applied: Slot = try table.appliedPosition().slot
+        let applied = try table.appliedPosition().slot
         invariant(rows.isEmpty && applied == log.lastSlot, "a new table has applied every row that was copied for it")
         try StorageEnvironment.onRealFileSystem().fileSystem.delete(table.path + ".rows")
         guard try table.appliedPosition().keyCount == keyCount else {
@@ -112,7 +112,7 @@ private final class ShardFeed {
     private func send(_ mutations: [Mutation]) throws(StorageError) {
         try log.append(
             mutations.enumerated().map { index, mutation in
-                let slot: Slot = log.lastSlot.advanced(by: index + 1)
+                let slot = log.lastSlot.advanced(by: index + 1)
                 let command = SessionCommand(
                     session: SessionID(rawValue: 1), sequence: slot.rawValue, answeredBelow: slot.rawValue, mutation: mutation)
                 return SlottedEntry(slot: slot, entry: Entry(ballot: .zero, stamp: stamp, content: .command(command.bytes)))

@@ -28,7 +28,7 @@ struct RestoreCut {
         func cut() throws -> RestoreCut {
             try RestoreCut(all, logs.filter { !spare.map(\.name).contains($0.key) }, cluster, point, logsMayLag)
         }
-        var found: RestoreCut = try cut()
+        var found = try cut()
         // Each added shard may move the cut back to before another shard's keys arrived, so repeat.
         while let needed = found.lastNeeded(of: spare) {
             invariant(spare.contains { $0.id == needed }, "each further cut uses one more shard")
@@ -45,12 +45,12 @@ struct RestoreCut {
         shards = all.filter { logs[$0.name] != nil }
         self.logs = logs
         self.cluster = cluster
-        var limits: [Slot] = shards.map(\.log.lastSlot)
+        var limits = shards.map(\.log.lastSlot)
         if case .until(let time) = point { limits = try shards.map { try $0.end(at: time) } }
         boundary =
             if case .before(let name) = point { try CommandBoundary(before: name, in: shards, hasOneClock: cluster.nodes.count == 1) } else
             { nil }
-        let moves: [MoveStep] = MoveLog.steps(logs, of: cluster, sourcesMayLag: logsMayLag)
+        let moves = MoveLog.steps(logs, of: cluster, sourcesMayLag: logsMayLag)
         var limited: [RollForward.Shard] = zip(shards, boundary?.ends ?? limits).map {
             RollForward.Shard(name: $0.name, table: $0.table, log: $0.log, start: $0.start, end: $1)
         }
@@ -72,7 +72,7 @@ struct RestoreCut {
 
     /// The last spare shard whose keys are missing. It is tried first, since it may also have the keys of earlier ones.
     private func lastNeeded(of spare: [ShardDescription]) -> ShardID? {
-        let needed: [ShardID] = spare.filter { !laterShardsHaveKeys(of: $0) }.map(\.id)
+        let needed = spare.filter { !laterShardsHaveKeys(of: $0) }.map(\.id)
         let earlier = Set<ShardID>(cluster.history.stretches.flatMap { $0.holders.filter(needed.contains).dropLast() })
         return needed.last { !earlier.contains($0) }
     }
@@ -80,9 +80,9 @@ struct RestoreCut {
     /// Whether, by the cut, every key that the shard ever owned has reached a later owner.
     private func laterShardsHaveKeys(of shard: ShardDescription) -> Bool {
         cluster.history.stretches.filter { $0.holders.contains(shard.id) }.allSatisfy { stretch in
-            let way: [ShardDescription] = stretch.holders.drop { $0 != shard.id }.compactMap { cluster.history[$0] }
+            let way = stretch.holders.drop { $0 != shard.id }.compactMap { cluster.history[$0] }
             return zip(way, way.dropFirst()).contains { former, next in
-                let isSplit: Bool = cluster.history.firstRange(of: next).contains(stretch.keys.lower)
+                let isSplit = cluster.history.firstRange(of: next).contains(stretch.keys.lower)
                 let link: KeyTransfer.Link = isSplit ? .first : .mergeFrom(former.id.rawValue)
                 return logs[next.name]?.hasOpened(link, by: rollForward.cut.slots[next.name] ?? 0) == true
             }

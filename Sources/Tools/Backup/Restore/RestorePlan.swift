@@ -90,7 +90,7 @@ package struct RestorePlan: Hashable, Sendable {
     private static func items(of file: StoredTable, at path: String, _ cluster: ClusterDescription, _ node: NodeID) throws(ExitFailure)
         -> [Item]
     {
-        let shard: ShardDescription = cluster.shards[0]
+        let shard = cluster.shards[0]
         if let key = try failing({ try file.lowestAndHighestKey() }).first(where: { !shard.keys.contains($0) }) {
             throw .configuration(
                 "the backup has the key \(KeyText.quoted(key)), and shard '\(shard.name)' has the keys '\(shard.keys.text)' in the cluster "

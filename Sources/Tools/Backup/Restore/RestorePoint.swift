@@ -23,7 +23,7 @@ package struct LoggedShard {
     package init(name: String, table: BackupTable, log: BackupLog, takenBy: UInt64 = .max, followedUntil: UInt64? = nil)
         throws(StorageError)
     {
-        var times: EntryWriteTimes = try log.entryWriteTimes()
+        var times = try log.entryWriteTimes()
         if let followedUntil, let last = try log.entry(at: log.lastSlot) {
             times.isLastStampAheadOfNodeClocks = last.stamp.rawValue > followedUntil + EntryWriteTimes.clockSkewMillisecondsMax
         }
@@ -47,7 +47,7 @@ package struct LoggedShard {
     /// The last slot before the first entry that is later than `instant`.
     func end(at instant: UInt64) throws -> Slot {
         guard time <= instant else { throw tooEarly }
-        var end: Slot = start
+        var end = start
         try log.forEachEntryBatch(after: start, through: log.lastSlot) { entries in
             for row in entries where row.slot == end.next && times.estimatedUnixMilliseconds(of: row) <= instant { end = row.slot }
         }

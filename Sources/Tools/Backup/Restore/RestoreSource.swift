@@ -85,7 +85,7 @@ package struct RestoreSource {
             case .followed(let generation): generation.directory
             case .nodes(let paths): paths.first { FileLookup.mayExist("\($0)/\(SavedClusterFile.name)") } ?? paths[0]
             }
-        let own: String = "\(directory)/\(SavedClusterFile.name)"
+        let own = "\(directory)/\(SavedClusterFile.name)"
         if path == nil, case .followed(let generation) = kind, let text = generation.manifest.clusterFile {
             return (try ParsedFile(text: text, name: own), own)
         }
@@ -125,7 +125,7 @@ package struct RestoreSource {
             try ScratchDirectory.withBackup(at: paths[0], in: directory, salvages: salvages) { first in
                 let source = try RestoreSource(
                     [first] + paths.dropFirst(), point: point, salvages: salvages, requiring: requiredKeys)
-                let file: ParsedFile = try source.clusterFile(configurationPath).file
+                let file = try source.clusterFile(configurationPath).file
                 try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
                 loss = try source.write(to: directory, for: file.cluster, report: printNow)
             }
@@ -142,12 +142,12 @@ package struct RestoreSource {
             let past = try prepareTables(in: directory, for: cluster, report: report)
             let tables = past.paths
             let users = try users(of: past, report: report)
-            let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
+            let fileSystem = StorageEnvironment.onRealFileSystem().fileSystem
             if past.keys?.fit(cluster) == true {
                 invariant(cluster.shards.allSatisfy { tables[$0.name] != nil }, "tables that fit a cluster file include each of its shards")
                 for shard in cluster.shards { try fileSystem.rename(tables[shard.name] ?? "", to: "\(directory)/\(shard.name).sqlite") }
             } else {
-                let shards: String = cluster.owners.count == 1 ? "one shard" : "\(cluster.owners.count) shards"
+                let shards = cluster.owners.count == 1 ? "one shard" : "\(cluster.owners.count) shards"
                 report("the keys are copied into the \(shards) of the cluster file")
                 try Resharding.copy(tables, holding: past.keys, into: cluster, in: directory)
             }
@@ -194,9 +194,9 @@ package struct RestoreSource {
             let rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil, allowsGaps: salvages)
             if case .until(let time) = point { report("the restore goes back to \(TimeText.of(time))") }
             try point.sharedEntryWarning(in: shards).map(report)
-            let used: [LoggedShard] = shards.filter { rewind.cut[$0.name] != nil }
+            let used = shards.filter { rewind.cut[$0.name] != nil }
             for shard in used { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
-            var incomplete: Set<String> = try nodes.map { try describeLosses(of: used, in: $0, rewind, report) } ?? []
+            var incomplete = try nodes.map { try describeLosses(of: used, in: $0, rewind, report) } ?? []
             for name in try followedUntil.map({ try point.shardsEndingEarlier(among: used, followedUntil: $0, ends: rewind.ends) }) ?? [] {
                 report("\(name): WRITES MAY BE MISSING: the backup has not had all logs since before that entry")
                 incomplete.insert(name)
@@ -311,7 +311,7 @@ package struct RestoreSource {
         var openEnds = rewind.ends
         // The entry that `--before` names has taken effect, although a node that was killed may not have recorded that it is chosen.
         for shard in shards where try point.namesEntry(after: rewind.ends[shard.name], in: shard) { openEnds[shard.name] = nil }
-        let minorities: [String] = try nodes.withoutMajority(upTo: openEnds)
+        let minorities = try nodes.withoutMajority(upTo: openEnds)
         let lost = nodes.salvages ? nodes.cluster.owners.map(\.name).filter { rewind.cut[$0] == nil } : []
         var incomplete = Set<String>(minorities + rewind.absent + nodes.salvaged + lost)
         for name in lost { report("\(name): ITS KEYS ARE LOST, unless a former shard still has them: no directory has a table of it") }
@@ -325,8 +325,8 @@ package struct RestoreSource {
                     + "so keep what is left of the other nodes")
         }
         for shard in shards {
-            let name: String = shard.name
-            let last: Slot = shard.log.lastSlot
+            let name = shard.name
+            let last = shard.log.lastSlot
             if let chosen = nodes.chosenUpTo(in: name), chosen > last {
                 if rewind.ends[name] == last { incomplete.insert(name) }
                 report("\(name): ACKNOWLEDGED WRITES ARE MISSING: no directory has slot \(last.next), and \(chosen) slots were chosen")

@@ -31,7 +31,7 @@ package struct Rewind {
         _ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false, allowsGaps: Bool = false
     ) throws {
         let found = try RestoreCut(shards, of: cluster, to: point, logsMayLag: logsMayLag)
-        let rollForward: RollForward = found.rollForward
+        let rollForward = found.rollForward
         ends = found.ends
         absent = found.absent
         cut = rollForward.cut.slots
@@ -53,9 +53,9 @@ package struct Rewind {
         self.doubts = doubts
         self.added = added
         for shard in found.shards {
-            let slot: Slot = try shard.table.appliedPosition().slot
-            let parts: [OpenTransaction] = try shard.table.openTransactions()
-            let last: Slot = added[shard.name]?.last?.slot ?? Slot(rollForward.cut.slots[shard.name] ?? 0)
+            let slot = try shard.table.appliedPosition().slot
+            let parts = try shard.table.openTransactions()
+            let last = added[shard.name]?.last?.slot ?? Slot(rollForward.cut.slots[shard.name] ?? 0)
             invariant(slot == last, "a restored table has its log up to the cut, and then only the restore's own entries")
             invariant(!parts.contains(where: \.isUndecided), "a restore decides every transaction")
         }

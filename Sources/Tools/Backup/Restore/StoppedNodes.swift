@@ -37,25 +37,25 @@ struct StoppedNodes {
         }
         hasTwoMaps = Set(mapGroups.filter { !$0.isEmpty }).count > 1
         // A node may have only the map.
-        let others: [String] = try paths.filter { try (try? ReplicaPaths.all(in: $0)) != nil || MapCopy.read($0) == nil }
-        let directories: [String] = others.isEmpty ? paths : others
+        let others = try paths.filter { try (try? ReplicaPaths.all(in: $0)) != nil || MapCopy.read($0) == nil }
+        let directories = others.isEmpty ? paths : others
         let (all, damaged) = try Self.read(directories.flatMap { try DataPath.replicas(ofNode: $0) })
-        let mapsAlone: [ClusterMap] = try paths.filter { !directories.contains($0) }.compactMap { try MapCopy.read($0)?.map }
-        let owners: [String] = try all.map(\.owner.cluster) + mapsAlone.map { try $0.rows.cluster(source: "the map").name }
+        let mapsAlone = try paths.filter { !directories.contains($0) }.compactMap { try MapCopy.read($0)?.map }
+        let owners = try all.map(\.owner.cluster) + mapsAlone.map { try $0.rows.cluster(source: "the map").name }
         if let other = owners.first(where: { $0 != owners[0] }) {
             throw ExitFailure.configuration("the directories are of two clusters, \(owners[0]) and \(other)")
         }
-        let map: ClusterMap? = try Self.newestMap(of: paths)
+        let map = try Self.newestMap(of: paths)
         withoutMap = map == nil ? [] : try paths.filter { try MapCopy.read($0) == nil }
         let names = Set<String>(all.map(\.owner.shardName) + damaged.keys)
-        let isGiven: Bool = map?.epoch ?? 0 <= ClusterMap.firstEpoch && Set(given.shards.map(\.name)) == names
-        let cluster: ClusterDescription = try (isGiven ? nil : map)?.rows.cluster(source: "the map") ?? given
+        let isGiven = map?.epoch ?? 0 <= ClusterMap.firstEpoch && Set(given.shards.map(\.name)) == names
+        let cluster = try (isGiven ? nil : map)?.rows.cluster(source: "the map") ?? given
         if let unknown = names.subtracting((cluster.shards + cluster.removedShards).map(\.name)).min() {
             throw ExitFailure.configuration(
                 "the directories have the shard \(unknown), which the cluster does not have: name the file that they ran with")
         }
         replicas = try (cluster.shards + cluster.removedShards.filter { !$0.isCalledOff }).compactMap { shard in
-            let own: [StoredReplica] = all.filter { $0.owner.shardName == shard.name && !$0.bootstrapMembersIfJoined.isEmpty }
+            let own = all.filter { $0.owner.shardName == shard.name && !$0.bootstrapMembersIfJoined.isEmpty }
             let unusable = try damaged[shard.name, default: []] + Self.setAside(shard, in: paths, aheadOf: own)
             let owner = ReplicaOwner(cluster, cluster.nodes[0], shard)
             if let found = try StoppedShard(owner, members: own, damaged: unusable, salvages: salvages) { return found }

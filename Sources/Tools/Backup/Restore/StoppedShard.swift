@@ -96,7 +96,7 @@ struct StoppedShard {
     /// reach back to `best`.
     private static func isComplete(_ best: StoredReplica, _ others: [StoredReplica], damaged: [Damaged]) throws(StorageError) -> Bool {
         // A damaged replica may be ahead of all logs, if one of the intact directories is an older copy.
-        var end: Slot = best.chosenUpTo
+        var end = best.chosenUpTo
         for replica in [best] + others { _ = try replica.log.scanEntriesAndDamage(after: end) { end = $0.last?.slot ?? end } }
         guard !damaged.contains(where: { (try? ReplicaSalvage(replicaDirectory: $0.directory))?.lastRecoverableSlot ?? .none > end }) else {
             return false

@@ -8,7 +8,7 @@ package enum StreamRestore {
     package static func run(into directory: String, salvages: Bool, prepare: (String) throws -> NodeRestore) throws(ExitFailure) {
         let stream = try StandardStream.input()
         try RestorePlan.checkIsFree(directory)
-        let restore: NodeRestore = try failing { try unpack(stream, in: directory, salvages: salvages, prepare) }
+        let restore = try failing { try unpack(stream, in: directory, salvages: salvages, prepare) }
         defer { deleteFiles(in: directory) }
         try restore.run()
     }
@@ -21,8 +21,8 @@ package enum StreamRestore {
         throws
         -> NodeRestore
     {
-        let isNew: Bool = !FileLookup.mayExist(directory)
-        let wasMarked: Bool = UnfinishedRestoreMarker.exists(in: directory)
+        let isNew = !FileLookup.mayExist(directory)
+        let wasMarked = UnfinishedRestoreMarker.exists(in: directory)
         let lock = try NodeDirectoryLock(directory: directory)
         defer { lock.release() }
         let mark = try UnfinishedRestoreMarker(directory: directory)

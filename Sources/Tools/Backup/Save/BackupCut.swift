@@ -55,7 +55,7 @@ package struct BackupCut: Hashable, Sendable {
 
     /// The lowest cut that keeps all entries up to `anchors`, and every transaction that those shards had prepared by then.
     static func slotsNeeded(by anchors: [String: UInt64], moves: [MoveStep], _ forEachCommit: Commits) rethrows -> [String: UInt64] {
-        var slots: [String: UInt64] = anchors
+        var slots = anchors
         var former: [String: UInt64] = [:]
         func need(_ other: PreparedSlot) { slots[other.shard] = max(slots[other.shard] ?? 0, other.slot) }
         while slots != former {

@@ -84,7 +84,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
 
     /// Writes the users and the manifest. Call this last: a directory is not a backup until it has a manifest.
     package func write(in directory: String, users: SavedUsers?) throws(ExitFailure) {
-        var manifest: BackupManifest = self
+        var manifest = self
         manifest.usersVersion = users?.version
         if let users, users.version > 0 { try users.write(in: directory) }
         var hashes: [String: String] = [:]

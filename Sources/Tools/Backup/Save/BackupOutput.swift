@@ -22,10 +22,10 @@ enum BackupOutput {
     }
 
     private static func write(directory: String, _ fill: (String) throws -> Void) throws {
-        let isNew: Bool = mkdir(directory, 0o750) == 0
+        let isNew = mkdir(directory, 0o750) == 0
         guard isNew || errno == EEXIST else { throw OutputFile.failure("make", directory) }
         if isNew { try OutputFile.syncName(ofDirectory: directory) }
-        let lock: Int32 = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        let lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard lock >= 0 else { throw errno == ENOTDIR ? taken(directory) : OutputFile.failure("open", directory) }
         defer { close(lock) }
         // Some network file systems can't lock a directory.
@@ -46,13 +46,13 @@ enum BackupOutput {
 
     /// Builds the files in a scratch directory, so that a killed run does not block the next one.
     private static func stage(in directory: String, _ fill: (String) throws -> Void) throws {
-        let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
+        let fileSystem = StorageEnvironment.onRealFileSystem().fileSystem
         try ScratchDirectory.with(in: directory) { scratch in
             do throws(ExitFailure) { try failing { try fill(scratch) } } catch {
                 guard error == .inputOutput(error.description) else { throw error }
                 throw ExitFailure.inputOutput(error.description.replacing(scratch, with: directory))
             }
-            let all: [String] = try names(in: scratch)
+            let all = try names(in: scratch)
             guard Set(try names(in: directory)).isDisjoint(with: all) else { throw taken(directory) }
             try failing {
                 for group in [all.filter { $0 != BackupManifest.name }, [BackupManifest.name]] {

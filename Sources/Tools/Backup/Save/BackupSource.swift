@@ -29,7 +29,7 @@ extension BackupSource {
     func ask(_ node: String, _ words: [String], seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError> {
         var answer: Result<Reply, QueryError> = .failure(QueryError("no answer"))
         let request = RequestPipeline(count: 1, inFlightMax: 1) { _ in words }
-        let failure: QueryError? = try ask(node, request, seconds: seconds, meanwhile: meanwhile) { answer = .success($0) }
+        let failure = try ask(node, request, seconds: seconds, meanwhile: meanwhile) { answer = .success($0) }
         return failure.map { .failure($0) } ?? answer
     }
 }

@@ -56,7 +56,7 @@ package struct BackupVerification {
             throw ExitFailure.inputOutput(error.description.replacing(root, with: shownRoot))
         }
         for shard in manifest.shards {
-            let path: String = "\(directory)/\(shard.file)"
+            let path = "\(directory)/\(shard.file)"
             check(path) {
                 try RestorePlan.check(path, shard)
                 try Self.checkRows(path)
@@ -69,7 +69,7 @@ package struct BackupVerification {
     }
 
     private mutating func checkFollowed() throws -> String {
-        let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(inCopy: root)
+        let listed = try FollowManifest.all(inCopy: root)
         for path in FollowManifest.generations(in: root) where !listed.contains(where: { $0.directory == path }) {
             if listed.isEmpty || FollowManifest.isCutShort(in: path) {
                 fail("INCOMPLETE", "\(path) has no complete \(FollowManifest.name)")
@@ -77,7 +77,7 @@ package struct BackupVerification {
                 say("note", "\(path) has not begun, and a restore leaves it out")
             }
         }
-        let until: UInt64? = try listed.compactMap { try checkGeneration($0.manifest, in: $0.directory) }.max()
+        let until = try listed.compactMap { try checkGeneration($0.manifest, in: $0.directory) }.max()
         return "a followed backup that reaches \(until.map(TimeText.of) ?? "no instant")"
     }
 
@@ -87,7 +87,7 @@ package struct BackupVerification {
             fail("DAMAGED", "\(path) has a damaged line")
         }
         if FollowManifest.first(in: directory, environment.fileSystem) == nil {
-            let path: String = "\(directory)/\(FollowManifest.name)"
+            let path = "\(directory)/\(FollowManifest.name)"
             fail(Self.isFile(path) && !FollowManifest.isCutShort(in: directory) ? "DAMAGED" : "INCOMPLETE", "\(path) can't be read")
         }
         let copy = try GenerationCopy(listed, in: directory, environment: environment)
@@ -95,9 +95,9 @@ package struct BackupVerification {
             fail(copy.isDamaged ? "DAMAGED" : "INCOMPLETE", "\(directory) does not reach \(TimeText.of(listed.until)): \(shortfall)")
         }
         guard let held = copy.manifest else { return nil }
-        let formerCount: Int = problemCount
+        let formerCount = problemCount
         for shard in held.shards where shard.slot > 0 {
-            let path: String = FollowManifest.tablePath(of: shard.name, in: directory)
+            let path = FollowManifest.tablePath(of: shard.name, in: directory)
             check(path) {
                 try FollowedGeneration(held, in: directory).checkSnapshot(of: shard)
                 try Self.checkRows(path)
@@ -119,7 +119,7 @@ package struct BackupVerification {
     }
 
     private mutating func checkClusterFile(in directory: String, of manifest: BackupManifest? = nil) {
-        let path: String = "\(directory)/\(SavedClusterFile.name)"
+        let path = "\(directory)/\(SavedClusterFile.name)"
         guard Self.isFile(path) || manifest?.hashes?[SavedClusterFile.name] != nil else {
             return say("note", "\(path) is not there: a restore needs --config")
         }

@@ -28,14 +28,14 @@ package struct ClusterBackup {
 
     package func run() throws {
         let status = try statusWithLeaders()
-        let shardCount: Int = status.newestShards.count
-        let began: UInt64 = source.wallMilliseconds
+        let shardCount = status.newestShards.count
+        let began = source.wallMilliseconds
         if out.hasSuffix(".sqlite") {
             guard !FileManager.default.fileExists(atPath: out) else { throw BackupOutput.taken(out) }
             guard shardCount == 1 else {
                 throw ExitFailure.configuration("the cluster has \(shardCount) shards: name a directory, which gets a file for each")
             }
-            let directory: String = out.lastIndex(of: "/").map { String(out[...$0]) } ?? "."
+            let directory = out.lastIndex(of: "/").map { String(out[...$0]) } ?? "."
             guard Glibc.access(directory, W_OK | X_OK) == 0 else { throw OutputFile.failure("write into", directory) }
             _ = try copy(status, in: directory) { [out] _ in out }
             return finish(status, began: began)
@@ -66,8 +66,8 @@ package struct ClusterBackup {
     }
 
     private func finish(_ status: ClusterStatus, began: UInt64) {
-        let out: String = BackupOutput.name(of: out)
-        let incomplete: [String] = incomplete(status)
+        let out = BackupOutput.name(of: out)
+        let incomplete = incomplete(status)
         guard incomplete.isEmpty else {
             return printNow(
                 "\(out) is written from \(status.title(access)), and may lack the last acknowledged writes: \(NameList.text(incomplete)) had no leader"
@@ -79,8 +79,8 @@ package struct ClusterBackup {
     }
 
     private func fill(_ directory: String, _ status: ClusterStatus) throws {
-        let takenAt: String = Date().formatted(.iso8601)
-        let clusterFile: Result<ParsedFile, QueryError> = try SavedClusterFile.fetch(status, source)
+        let takenAt = Date().formatted(.iso8601)
+        let clusterFile = try SavedClusterFile.fetch(status, source)
         let (copies, users): Copies = try copy(status, in: directory) { "\(directory)/\($0).sqlite" }
         let shards: [BackupManifest.Shard] = try copies.map {
             try BackupManifest.shard($0.shard.name, keys: $0.shard.keys, slot: $0.slot, cut: $0.cut, in: directory)
@@ -89,7 +89,7 @@ package struct ClusterBackup {
         case .success(let file): try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
         case .failure(let reason): printNow("the backup gets no cluster file (\(reason)): keep yours for decree restore --config")
         }
-        let incomplete: [String] = incomplete(status)
+        let incomplete = incomplete(status)
         try BackupManifest(
             cluster: status.cluster, takenAt: takenAt, version: Version.text, shards: shards,
             incomplete: incomplete.isEmpty ? nil : incomplete
@@ -99,12 +99,12 @@ package struct ClusterBackup {
     /// Copies the shards. The files get their final names only once all of them are complete.
     private func copy(_ status: ClusterStatus, in directory: String, to path: @escaping (String) -> String) throws -> Copies {
         let shards = ShardCopies(source, status, endpoint: access.endpoint, environment: environment) { path($0) + ".part" }
-        let copies: [ShardCopies.Copy] = try shards.take(needsLeaders: needsLeaders)
+        let copies = try shards.take(needsLeaders: needsLeaders)
         defer { for name in status.shardNames { try? environment.fileSystem.delete(path(name) + ".part") } }
         for name in status.shardNames {
             try failing { try BackupTable(path: path(name) + ".part", environment: environment).eraseDeletedValues(keepingSessions: false) }
         }
-        let users: SavedUsers? = try failing { try fetchUsers(scratchPath: path(ClusterDescription.mapName) + ".users.part") }
+        let users = try failing { try fetchUsers(scratchPath: path(ClusterDescription.mapName) + ".users.part") }
         if out.hasSuffix(".sqlite") { try failing { try users?.write(intoFile: out + ".part") } }
         do throws(StorageError) {
             for name in status.shardNames {
@@ -118,7 +118,7 @@ package struct ClusterBackup {
 
     private func fetchUsers(scratchPath: String) throws -> SavedUsers? {
         var download = UsersDownload(source, scratchPath: scratchPath)
-        var reason: String = "the cluster has no map yet"
+        var reason = "the cluster has no map yet"
         do { try download.catchUp(with: try source.status()) } catch let error as ExitFailure where error.isUnavailable {
             guard !needsLeaders else { throw ExitFailure.unavailable("\(error); --without-majority saves the keys without the users") }
             reason = "\(error)"

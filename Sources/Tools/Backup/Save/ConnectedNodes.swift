@@ -58,7 +58,7 @@ final class ConnectedNodes: BackupSource {
     /// Sets `clockOffset` to the median, so that a single wrong clock is outvoted. A node's offset is 0 if the time that it reported lies
     /// between `asked` and now.
     private func takeClocks(of status: ClusterStatus, asked: Int64) {
-        let now: Int64 = Self.ownClock
+        let now = Self.ownClock
         let offsets: [Int64] = status.nodes.compactMap { $0.status?.clockMilliseconds }.map { Int64(clamping: $0) }.map {
             $0 - min(max($0, asked), now)
         }
@@ -68,7 +68,7 @@ final class ConnectedNodes: BackupSource {
     func start(_ work: @escaping @Sendable () throws -> Void) -> BackupWork { BackupWork(work) { Thread.detachNewThread($0) } }
 
     func status() throws -> ClusterStatus {
-        let asked: Int64 = Self.ownClock
+        let asked = Self.ownClock
         let status: ClusterStatus
         isRefused = false
         do { status = try gather(from: access.endpoint) } catch {
@@ -120,16 +120,16 @@ final class ConnectedNodes: BackupSource {
     func ask(_ node: String, _ requests: RequestPipeline, seconds: Int, meanwhile: () throws -> Void, take: (Reply) throws -> Void) throws
         -> QueryError?
     {
-        var requests: RequestPipeline = requests
+        var requests = requests
         while true {
             if let time = silentAt[node], milliseconds < time + Self.silenceMilliseconds {
                 return QueryError("it has not answered a moment ago")
             }
-            let kept: NodeClient? = idle[node]?.popLast()
-            var hasAnswered: Bool = kept != nil
-            var waitingSince: Int64 = milliseconds
+            let kept = idle[node]?.popLast()
+            var hasAnswered = kept != nil
+            var waitingSince = milliseconds
             do {
-                let client: NodeClient = try kept ?? connect(to: node, seconds: min(seconds, 10))
+                let client = try kept ?? connect(to: node, seconds: min(seconds, 10))
                 let refusal: QueryError? = try exchange(&requests, with: client, seconds: seconds, meanwhile: meanwhile) {
                     try take($0)
                     (hasAnswered, waitingSince) = (true, milliseconds)
@@ -152,7 +152,7 @@ final class ConnectedNodes: BackupSource {
     ) throws -> QueryError? {
         while !requests.isAnswered {
             for words in requests.takeRequestsToSend() { try client.request(words, timeoutSeconds: min(seconds, 30)) }
-            let result: Result<Reply, QueryError> = try answer(of: client, seconds: seconds, meanwhile: meanwhile)
+            let result = try answer(of: client, seconds: seconds, meanwhile: meanwhile)
             // A connection opened before the cluster got its password is not logged in.
             if case .failure(let error) = result, !error.isAnswer || error.code == .noauth { throw error }
             requests.recordAnswer()

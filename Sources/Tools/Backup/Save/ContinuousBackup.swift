@@ -55,7 +55,7 @@ package final class ContinuousBackup {
 
     /// Runs until an error occurs that waiting can't fix.
     package func run() throws {
-        let status: ClusterStatus = try source.status()
+        let status = try source.status()
         if let old = status.nodes.first(where: { $0.status.map { $0.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue } ?? false }) {
             throw ExitFailure.configuration("\(old.name) runs a release that does not give its log: upgrade all nodes first")
         }
@@ -74,7 +74,7 @@ package final class ContinuousBackup {
             // Delete them first, since they may be what filled the disk.
             try deleteOldGenerations()
             while true {
-                let next: Int64 = source.milliseconds + 1_000 + 10 * Int64(current?.manifest.shards.count ?? 0)
+                let next = source.milliseconds + 1_000 + 10 * Int64(current?.manifest.shards.count ?? 0)
                 try step()
                 usleep(1000 * UInt32(clamping: max(0, next - source.milliseconds)))
             }
@@ -141,7 +141,7 @@ package final class ContinuousBackup {
     /// Whether to start a new generation. Queries about the past replay the log from a snapshot, so the log must not outgrow the snapshot.
     /// A generation of release 0.3.0 is replaced too, since it can't be copied safely while it grows.
     private func needsSuccessor(_ generation: LogFollower) -> Bool {
-        let manifest: FollowManifest = generation.manifest
+        let manifest = generation.manifest
         return manifest.round == nil || source.wallMilliseconds >= manifest.since + keptMilliseconds
             || generation.logByteCount > max(Self.generationLogBytesMin, manifest.shards.reduce(0) { $0 + ($1.bytes ?? 0) })
     }
@@ -149,7 +149,7 @@ package final class ContinuousBackup {
     /// Only warns about a generation that starts in the future. The follower can't tell whether the clocks were ahead then, or are behind
     /// now, and in the second case a new generation would claim the wrong instants.
     private func reportIfOfFuture(_ generation: LogFollower) {
-        let isOfFuture: Bool = generation.manifest.since > source.wallMilliseconds + EntryWriteTimes.clockSkewMillisecondsMax
+        let isOfFuture = generation.manifest.since > source.wallMilliseconds + EntryWriteTimes.clockSkewMillisecondsMax
         guard isOfFuture, !exchange(&isFutureReported, with: true) else { return }
         printNow(
             "\(generation.directory) has begun in the future of the nodes' clocks, so --until reaches nothing of it: "
@@ -195,16 +195,16 @@ package final class ContinuousBackup {
     /// The previous generation keeps running until the new one has started, so that there is no gap between them.
     private func beginGeneration() throws {
         try deleteOldGenerations()
-        let status: ClusterStatus = try source.status()
+        let status = try source.status()
         if let shard = status.shardNames.first(where: { status.leader(of: $0) == nil && !status.hasNotBegun($0) }) {
             throw ExitFailure.unavailable("\(shard) has no leader")
         }
-        let directory: String = "\(out)/\(TimeText.of(source.wallMilliseconds).filter { !"-:".contains($0) })"
+        let directory = "\(out)/\(TimeText.of(source.wallMilliseconds).filter { !"-:".contains($0) })"
         try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(directory)
-        let next: LogFollower = follower(nil, in: directory, status)
+        let next = follower(nil, in: directory, status)
         try next.copySnapshots(askingFirst: access.endpoint, meanwhile: advance)
         for _ in 0..<Self.firstRoundsMax {
-            let first: LogFollower.Progress = try next.round()
+            let first = try next.round()
             if case .broken(let reason) = first { throw ExitFailure.unavailable(reason) }
             try advance()
             guard first != .current else {
@@ -220,12 +220,12 @@ package final class ContinuousBackup {
     private func follower(_ manifest: FollowManifest?, in directory: String, _ status: ClusterStatus) -> LogFollower {
         var known: (state: [String], cluster: ClusterDescription)?
         var text: String?
-        let watch: ListingWatch? = ListingWatch(directory)
+        let watch = ListingWatch(directory)
         if watch == nil { printNow("inotify can't watch \(directory), so its newest files may grow while you copy them") }
-        let copyCount: () -> Int = { watch?.count() ?? 0 }
+        let copyCount = { watch?.count() ?? 0 }
         let follower = LogFollower(manifest, in: directory, source, status, environment: .onRealFileSystem(), copyCount: copyCount) {
             [source] status, followed in
-            let state: [String] = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
+            let state = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
             if let known, known.state == state { return known.cluster }
             switch try SavedClusterFile.fetch(status, source) {
             case .success(let file):
@@ -256,13 +256,13 @@ package final class ContinuousBackup {
     /// Deletes expired and unfinished generations. A generation holds the newest state until one that continues it starts, and expires
     /// `--keep` after that.
     private func deleteOldGenerations() throws {
-        let all: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: out, running: current)
-        let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
-        let doomed: String = "\(out)/\(FollowManifest.doomedName)"
+        let all = try FollowManifest.all(in: out, running: current)
+        let fileSystem = StorageEnvironment.onRealFileSystem().fileSystem
+        let doomed = "\(out)/\(FollowManifest.doomedName)"
         try? FileManager.default.removeItem(atPath: doomed)
         for path in FollowManifest.generations(in: out) where path != current?.directory {
             if let index = all.firstIndex(where: { $0.directory == path }) {
-                let own: FollowManifest = all[index].manifest
+                let own = all[index].manifest
                 let later = all[(index + 1)...].lazy.filter {
                     !self.damaged.contains($0.directory) && $0.manifest.missingSnapshot(in: $0.directory, fileSystem) == nil
                 }
@@ -278,7 +278,7 @@ package final class ContinuousBackup {
                     }
                     continue
                 }
-                let due: UInt64 = max(own.until, next.since) + keptMilliseconds
+                let due = max(own.until, next.since) + keptMilliseconds
                 guard due < source.wallMilliseconds else { continue }
                 if source.wallMilliseconds < due + Self.heldMillisecondsMax, GenerationHold.isHeld(path) { return }
             }

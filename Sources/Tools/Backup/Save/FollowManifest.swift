@@ -77,7 +77,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     func log(of shard: Shard, in directory: String, _ environment: StorageEnvironment, copyCount: @escaping () -> Int = { 0 }) -> BackupLog
     {
-        let prefix: String = "\(directory)/\(shard.name)"
+        let prefix = "\(directory)/\(shard.name)"
         let start = Slot(shard.slot)
         let end = Slot(shard.end)
         guard round == nil else {
@@ -99,8 +99,8 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     /// Whether this is a later state of the same groups as `former`. A cluster that was restored, or restarted empty, has different groups.
     func continues(_ former: FollowManifest) -> Bool {
-        let begun: [Shard] = former.shards.filter { $0.genesis != nil }
-        let kept: [Shard] = begun.filter { !removed.contains($0.name) }
+        let begun = former.shards.filter { $0.genesis != nil }
+        let kept = begun.filter { !removed.contains($0.name) }
         // A new cluster's file may name the same removed shards, so at least one group must be in both.
         return former.isAbandoned != true && begun.contains { old in shards.contains { $0.genesis == old.genesis } }
             && kept.allSatisfy { old in shards.contains { $0.name == old.name && $0.genesis == old.genesis && $0.end >= old.end } }
@@ -127,9 +127,9 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     /// `follow.json`.
     package static func all(inCopy directory: String) throws -> [(directory: String, manifest: FollowManifest)] {
         var all: [(directory: String, manifest: FollowManifest)] = []
-        let named: [String] = generations(in: directory)
+        let named = generations(in: directory)
         for path in try places(in: directory) {
-            let isListed: Bool = FileLookup.mayExist("\(path)/\(name)")
+            let isListed = FileLookup.mayExist("\(path)/\(name)")
             do {
                 if isListed, path == directory || !isCutShort(in: path) {
                     all.append((path, try last(in: path)))
@@ -160,14 +160,14 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     private static func inOrder(_ all: [(directory: String, manifest: FollowManifest)]) -> [(directory: String, manifest: FollowManifest)] {
         // A generation that started while the clocks were ahead sorts too late by time. So order by slots, unless the nodes reused them.
         all.sorted { $0.manifest.since < $1.manifest.since }.reduce(into: []) { ordered, next in
-            let first: Int = ordered.lastIndex { $0.manifest.isAbandoned == true }.map { $0 + 1 } ?? 0
+            let first = ordered.lastIndex { $0.manifest.isAbandoned == true }.map { $0 + 1 } ?? 0
             ordered.insert(next, at: ordered[first...].firstIndex { next.manifest.begins(before: $0.manifest) } ?? ordered.endIndex)
         }
     }
 
     /// The contents of `follow.json`. Nil if it can't be read.
     package static func first(in directory: String, _ fileSystem: any StorageFileSystem) -> FollowManifest? {
-        let path: String = "\(directory)/\(name)"
+        let path = "\(directory)/\(name)"
         guard let byteCount = try? fileSystem.byteCount(of: path), let bytes = try? fileSystem.read(path, at: 0, count: Int(byteCount)),
             CheckedJSON.isIntact(bytes),
             let manifest = try? JSONDecoder().decode(FollowManifest.self, from: Data(bytes)), manifest.isValid
@@ -176,9 +176,9 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     }
 
     private static func last(in directory: String) throws(ExitFailure) -> FollowManifest {
-        let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
+        let fileSystem = StorageEnvironment.onRealFileSystem().fileSystem
         // An interrupted copy may have truncated `follow.json`.
-        let last: FollowManifest? = try failing { try RoundFiles(in: directory, fileSystem).last() }
+        let last = try failing { try RoundFiles(in: directory, fileSystem).last() }
         guard let manifest = last ?? first(in: directory, fileSystem) else {
             throw .configuration("\(directory)/\(name) is not a manifest that this decree can read: move that directory away")
         }
@@ -195,7 +195,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     /// Writes `follow.json`. On return it is durable, and so are the names of the other files.
     package func write(in directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
-        let path: String = "\(directory)/\(Self.name)"
+        let path = "\(directory)/\(Self.name)"
         try fileSystem.delete(path + ".part")
         try fileSystem.write(Array((CheckedJSON.adding(to: JSONText.of(self)) + "\n").utf8), to: path + ".part", at: 0)
         try fileSystem.sync(path + ".part")

@@ -19,7 +19,7 @@ final class ListingWatch {
         // An event is four 32-bit words followed by a name. The fourth word is the name's length.
         var words: [UInt32] = Array(repeating: 0, count: 1024)
         while case let byteCount = read(descriptor, &words, 4 * words.count), byteCount > 0 {
-            var index: Int = 0
+            var index = 0
             while index < byteCount / 4 {
                 let nameBytes = Int(words[index + 3])
                 // Events for file reads have a name. A queue overflow has none, and counts too, since it may hide a listing.

@@ -82,7 +82,7 @@ final class LogDownload {
 
     /// Tries the nodes in turn until `attempt` returns true, or the time runs out.
     private func retrying(_ nodes: [String], for milliseconds: Int64, _ attempt: (String) throws -> Bool) throws -> Bool {
-        let deadline: Int64 = source.milliseconds + milliseconds
+        let deadline = source.milliseconds + milliseconds
         while try !nodes.contains(where: attempt) {
             guard source.milliseconds < deadline else { return false }
             try source.pause()
@@ -92,7 +92,7 @@ final class LogDownload {
 
     /// Fetches what `node` has, and returns false if it fails. A busy log keeps growing, so the first page sets how far to read.
     private func fetchAvailable(from node: String, through end: Slot = Slot(.max)) throws -> Bool {
-        var goal: Slot = end
+        var goal = end
         repeat {
             guard let reply = try ask(node, ["READ", shard, String(log.lastSlot.next.rawValue)]) else { return false }
             guard case .bulk(let bytes) = reply, let available = try log.append(logReadReply: bytes) else {

@@ -67,7 +67,7 @@ package final class LogFollower {
     package func copySnapshots(askingFirst endpoint: String, meanwhile: () throws -> Void) throws {
         guard let cluster = try describe(status, []) else { throw ExitFailure.unavailable("no node gives the cluster file") }
         manifest.removed = cluster.removedShards.map(\.name)
-        var keptUpAt: Int64 = source.milliseconds
+        var keptUpAt = source.milliseconds
         func keepUp() throws {
             guard source.milliseconds >= keptUpAt + 1_000 else { return }
             for name in logs.keys.sorted() { try logs[name]?.keepUp() }
@@ -80,7 +80,7 @@ package final class LogFollower {
                 continue
             }
             var shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
-            let path: String = FollowManifest.tablePath(of: name, in: directory)
+            let path = FollowManifest.tablePath(of: name, in: directory)
             let download = SnapshotDownload(name, of: status, askingFirst: endpoint, to: path + ".part", source, environment) {
                 shard.slot = $0.slot.rawValue
                 shard.end = $0.slot.rawValue
@@ -113,7 +113,7 @@ package final class LogFollower {
     func damage() -> String? {
         if let missing = manifest.missingSnapshot(in: directory, environment.fileSystem) { return missing }
         for shard in manifest.shards {
-            let log: BackupLog = logs[shard.name]?.log ?? endedLogs[shard.name] ?? manifest.log(of: shard, in: directory, environment)
+            let log = logs[shard.name]?.log ?? endedLogs[shard.name] ?? manifest.log(of: shard, in: directory, environment)
             if logs[shard.name] == nil { endedLogs[shard.name] = log }
             do throws(StorageError) {
                 try log.checkFirstAndLastEntry()
@@ -125,7 +125,7 @@ package final class LogFollower {
     }
 
     private func follow(_ shard: FollowManifest.Shard, at node: String?) {
-        let hosts: [String] = status.hosts(of: shard.name)
+        let hosts = status.hosts(of: shard.name)
         logs[shard.name] = LogDownload(
             shard.name, into: manifest.log(of: shard, in: directory, environment, copyCount: copyCount),
             from: hosts.filter { $0 == node } + hosts.filter { $0 != node }, source)
@@ -134,16 +134,16 @@ package final class LogFollower {
     /// Runs one round. Fetched entries count only once a later status shows that they come from the same groups, and that no unknown shard
     /// has started.
     package func round() throws -> Progress {
-        let began: UInt64 = source.wallMilliseconds
+        let began = source.wallMilliseconds
         var progress: Progress = .current
-        let unborn: [String] = manifest.shards.filter(isWaitingToBegin).map(\.name)
+        let unborn = manifest.shards.filter(isWaitingToBegin).map(\.name)
         for name in logs.keys.sorted() {
             guard let download = logs[name], status.shardNames.contains(name), !unborn.contains(name) else { continue }
-            let own: Progress = try fetch(download)
+            let own = try fetch(download)
             if case .broken = progress { continue }
             if own != .current { progress = own }
         }
-        let asked: [String] = status.shardNames
+        let asked = status.shardNames
         status = try source.status()
         guard status.cluster == manifest.cluster else { return .broken("the nodes are of cluster \(status.cluster) now") }
         for shard in manifest.shards where status.geneses(of: shard.name).contains(where: { $0 != shard.genesis ?? $0 }) {
@@ -157,11 +157,11 @@ package final class LogFollower {
             try save()
             return .broken("\(shard.name) runs from older files, without the entry that it had at slot \(shard.end)")
         }
-        let followed: [String] = manifest.shards.map(\.name)
+        let followed = manifest.shards.map(\.name)
         guard let cluster = try describe(status, followed) else { return .waiting("no node gives the cluster file") }
         guard cluster.hasLines(of: followed) else { return .broken("the cluster has been restored into other shards") }
         if let name = try acceptRemovals(of: cluster) { return .broken("\(name) was removed before its log had been fetched") }
-        let new: [String] = status.shardNames.filter { logs[$0] == nil && !manifest.removed.contains($0) }
+        let new = status.shardNames.filter { logs[$0] == nil && !manifest.removed.contains($0) }
         new.forEach(add)
         guard new.isEmpty, logs.keys.allSatisfy(asked.contains) else { return .waiting("the shards have changed") }
         for (index, shard) in manifest.shards.enumerated() where !isWaitingToBegin(shard) {
@@ -175,7 +175,7 @@ package final class LogFollower {
             manifest.shards[index].genesis = genesis
             try count(log, at: index)
         }
-        let blocker: String? = try complete(&manifest, status)
+        let blocker = try complete(&manifest, status)
         if progress == .current {
             if manifest.since == 0 { manifest.since = began }
             manifest.until = max(began, manifest.since)
@@ -191,7 +191,7 @@ package final class LogFollower {
     private func hasLostEnd(of shard: FollowManifest.Shard) throws -> Bool? {
         if status.hasLost(slot: shard.end, of: shard.name) { return true }
         let end = Slot(shard.end)
-        let connectionCount: Int = source.connectionCount
+        let connectionCount = source.connectionCount
         guard shard.end > 0, comparedAt[shard.name] != connectionCount, status.shardNames.contains(shard.name),
             let download = logs[shard.name]
         else { return false }
@@ -230,7 +230,7 @@ package final class LogFollower {
 
     private func fetch(_ download: LogDownload) throws -> Progress {
         download.use(status.hosts(of: download.shard))
-        let end: Slot? = try download.end(askingFirst: status.hosts(of: download.shard).first, retries: false)
+        let end = try download.end(askingFirst: status.hosts(of: download.shard).first, retries: false)
         try download.keepUp()
         if download.log.lastSlot < end ?? Slot(.max) { try download.fetchFromAll() }
         guard let end else { return .waiting("\(download.shard) has no leader") }
@@ -243,9 +243,9 @@ package final class LogFollower {
     /// Records the cluster's removed shards. Stops at one that may have had writes that this generation lacks, and returns its name.
     private func acceptRemovals(of cluster: ClusterDescription) throws -> String? {
         for shard in cluster.removedShards where !manifest.removed.contains(shard.name) {
-            var isEmptied: Bool = shard.isCalledOff
+            var isEmptied = shard.isCalledOff
             if let index = manifest.shards.firstIndex(where: { $0.name == shard.name }), let log = logs[shard.name]?.log {
-                let own: FollowManifest.Shard = manifest.shards[index]
+                let own = manifest.shards[index]
                 let table = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), environment: environment)
                 let steps = try MoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.keyTransfers())
                 isEmptied = isEmptied || steps.hasMerged
@@ -270,13 +270,13 @@ extension ClusterStatus {
 
     /// Whether the shard can't have chosen anything yet. A replica that has not bootstrapped does not vote.
     func hasNotBegun(_ shard: String) -> Bool {
-        let own: [StatusDocument.Shard] = replicas(of: shard).map(\.replica)
+        let own = replicas(of: shard).map(\.replica)
         return own.allSatisfy { $0.genesis == nil } && 2 * own.count { $0.role == "unborn" } >= max(own.first?.nodes?.count ?? .max, 1)
     }
 
     /// The client addresses of the shard's replicas, leader first.
     func hosts(of shard: String) -> [String] {
-        let all: [(node: Answer, replica: StatusDocument.Shard)] = replicas(of: shard)
+        let all = replicas(of: shard)
         return (all.filter { $0.replica.role == "leader" } + all.filter { $0.replica.role != "leader" }).map(\.node.client)
     }
 }

@@ -41,7 +41,7 @@ package final class LogTails {
         let download = LogDownload(shard, into: log, from: status.hosts(of: shard), source)
         downloads[shard] = download
         // A cluster that was restored, or runs from older files, has different entries at the same slots.
-        var isSame: Bool = stretch.genesis.map { genesis in status.geneses(of: shard).allSatisfy { $0 == genesis } } ?? true
+        var isSame = stretch.genesis.map { genesis in status.geneses(of: shard).allSatisfy { $0 == genesis } } ?? true
         if isSame, last > .none {
             if let chosen = try download.chosenEntry(at: last) {
                 isSame = try chosen.stamp == (stretch.log.entry(at: last)?.stamp ?? stretch.stampBeforeLog())

@@ -75,8 +75,8 @@ struct OfferedSnapshot {
         var offset: UInt64 = 0
         // The node chooses the chunk size. So request the first chunk alone, and derive the other offsets from its size.
         var chunkBytes: UInt64?
-        var inFlightMax: Int = Self.chunksInFlightMax
-        var progressedAt: Int64 = source.milliseconds
+        var inFlightMax = Self.chunksInFlightMax
+        var progressedAt = source.milliseconds
         while offset < byteCount {
             let (start, step): (UInt64, UInt64) = (offset, chunkBytes ?? byteCount)
             let requests = RequestPipeline(count: Int((byteCount - start - 1) / step) + 1, inFlightMax: inFlightMax) {

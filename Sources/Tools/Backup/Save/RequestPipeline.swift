@@ -18,7 +18,7 @@ package struct RequestPipeline {
 
     /// Returns the requests that may be sent now, and counts them as in flight.
     package mutating func takeRequestsToSend() -> [[String]] {
-        let indices: Range<Int> = sentCount..<min(count, answeredCount + inFlightMax)
+        let indices = sentCount..<min(count, answeredCount + inFlightMax)
         sentCount = indices.upperBound
         return indices.map { ["DECREE"] + words($0) }
     }

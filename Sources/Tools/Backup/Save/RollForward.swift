@@ -30,9 +30,9 @@ package struct RollForward {
     /// Finds the cut, and changes no file.
     package init(_ shards: [Shard], moves: [MoveStep] = []) throws {
         self.shards = shards
-        let remembered: [LoggedCommit] = try Self.rememberedCommits(of: shards)
+        let remembered = try Self.rememberedCommits(of: shards)
         self.remembered = remembered
-        let ranges: [(String, ClosedRange<UInt64>)] = shards.map { ($0.name, $0.start.rawValue...$0.end.rawValue) }
+        let ranges = shards.map { ($0.name, $0.start.rawValue...$0.end.rawValue) }
         cut = try BackupCut(within: Dictionary(ranges) { $1 }, moves: moves) { try Self.forEachCommit(of: shards, remembered, $0) }
     }
 
@@ -49,12 +49,12 @@ package struct RollForward {
     /// Moves the ends forward as far as needed for the command's own shards to keep everything before it. Going by their clocks, other
     /// shards may end too early.
     static func extending(_ shards: [Shard], toKeep boundary: CommandBoundary, moves: [MoveStep]) throws -> [Shard] {
-        let remembered: [LoggedCommit] = try rememberedCommits(of: shards)
+        let remembered = try rememberedCommits(of: shards)
         let needed: [String: UInt64] = try BackupCut.slotsNeeded(by: boundary.anchors.mapValues(\.rawValue), moves: moves) { body in
             try forEachCommit(of: shards, remembered) { if $0.id != boundary.transaction { body($0) } }
         }
         return shards.map { shard in
-            let end: Slot = boundary.isFinal(in: shard.name) ? shard.end : max(shard.end, Slot(needed[shard.name] ?? 0))
+            let end = boundary.isFinal(in: shard.name) ? shard.end : max(shard.end, Slot(needed[shard.name] ?? 0))
             return Shard(name: shard.name, table: shard.table, log: shard.log, start: shard.start, end: end)
         }
     }
@@ -75,7 +75,7 @@ package struct RollForward {
             parts[shard.name] = try shard.table.openTransactions()
         }
         // Decide everything before applying anything. Applying a decision lets waiting prepares through, which must not count as votes.
-        let commits: [TransactionID: [PreparedSlot]] = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, remembered, $0) }
+        let commits = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, remembered, $0) }
         try atCut(Set(commits.keys))
         var added: [String: [SlottedEntry]] = [:]
         for shard in shards { added[shard.name] = try shard.table.settleUnfinishedWrites(committing: commits) }

@@ -14,7 +14,7 @@ struct RoundFiles {
         let ends: [String: UInt64]
 
         func applied(to former: FollowManifest) -> FollowManifest {
-            var next: FollowManifest = former
+            var next = former
             next.round = former.round.map { $0 + 1 }
             next.until = until
             for (index, shard) in former.shards.enumerated() { next.shards[index].end = ends[shard.name] ?? shard.end }
@@ -48,7 +48,7 @@ struct RoundFiles {
         try fileSystem.syncDirectory(directory)
         var file = OpenFile(first: number, copyCount: copyCount())
         if let current, current.copyCount == file.copyCount, number < current.first + Self.roundsPerFileMax { file = current }
-        let line: [UInt8] = try Self.line(from: file.last, to: manifest)
+        let line = try Self.line(from: file.last, to: manifest)
         if file.byteCount == 0 { try fileSystem.delete(path(file.first)) }
         try fileSystem.write(line, to: path(file.first), at: file.byteCount)
         try fileSystem.sync(path(file.first))
@@ -74,18 +74,18 @@ struct RoundFiles {
     private func path(_ first: UInt64) -> String { "\(directory)/rounds.\(first).jsonl" }
 
     private func firstNumbers() throws(StorageError) -> [UInt64] {
-        let names: [String] = try fileSystem.names(in: directory).filter { $0.hasPrefix("rounds.") && $0.hasSuffix(".jsonl") }
+        let names = try fileSystem.names(in: directory).filter { $0.hasPrefix("rounds.") && $0.hasSuffix(".jsonl") }
         return names.compactMap { UInt64($0.dropFirst("rounds.".count).dropLast(".jsonl".count)) }.sorted()
     }
 
     /// A truncated last line does not count as damage.
     private func read(_ first: UInt64) throws(StorageError) -> (rounds: [FollowManifest], isDamaged: Bool) {
-        let bytes: [UInt8] = try fileSystem.read(path(first), at: 0, count: Int(try fileSystem.byteCount(of: path(first)) ?? 0))
+        let bytes = try fileSystem.read(path(first), at: 0, count: Int(try fileSystem.byteCount(of: path(first)) ?? 0))
         let decoder = JSONDecoder()
         var rounds: [FollowManifest] = []
         for line in bytes.split(separator: Self.lineFeed, omittingEmptySubsequences: false).dropLast() {
             guard CheckedJSON.isIntact(line) else { return (rounds, true) }
-            let stepped: FollowManifest? = rounds.last.flatMap { try? decoder.decode(Step.self, from: Data(line)).applied(to: $0) }
+            let stepped = rounds.last.flatMap { try? decoder.decode(Step.self, from: Data(line)).applied(to: $0) }
             guard let next = stepped ?? (try? decoder.decode(FollowManifest.self, from: Data(line))), next.isValid, next.round != nil else {
                 return (rounds, true)
             }
@@ -97,9 +97,9 @@ struct RoundFiles {
     private static func line(from former: FollowManifest?, to manifest: FollowManifest) throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
-        let before: [String: UInt64] = former?.ends ?? [:]
+        let before = former?.ends ?? [:]
         let step = Step(until: manifest.until, ends: manifest.ends.filter { before[$0.key] != $0.value })
-        let text: Data = try former.map(step.applied) == manifest ? encoder.encode(step) : encoder.encode(manifest)
+        let text = try former.map(step.applied) == manifest ? encoder.encode(step) : encoder.encode(manifest)
         return Array(CheckedJSON.adding(to: String(decoding: text, as: UTF8.self)).utf8) + [lineFeed]
     }
 }

@@ -12,8 +12,8 @@ package enum SavedClusterFile {
 
     /// Fetches the cluster file. Among the nodes whose file has the shards of `status`, the one with the newest map wins.
     static func fetch(_ status: ClusterStatus, _ source: any BackupSource) throws -> Result<ParsedFile, QueryError> {
-        let shards: [[String]] = status.newestShards.map { [$0.name, $0.keys] }
-        let nodes: [ClusterStatus.Answer] = status.nodes.filter { $0.status != nil }
+        let shards = status.newestShards.map { [$0.name, $0.keys] }
+        let nodes = status.nodes.filter { $0.status != nil }
         var reason = QueryError("no node's file has these shards")
         for node in nodes.sorted(by: { $0.status?.map?.epoch ?? 0 > $1.status?.map?.epoch ?? 0 }) {
             switch try source.ask(node.client, ["CONFIG"], seconds: 5, meanwhile: {}) {
@@ -28,10 +28,10 @@ package enum SavedClusterFile {
     }
 
     package static func text(of file: ParsedFile) -> String {
-        var text: String = file.rows.text
+        var text = file.rows.text
         if let tls = file.cluster.encryption {
-            let plain: String = tls.acceptsPlain ? "accept" : "refuse"
-            let clients: String = tls.clientsNeedCertificates ? "certified" : "anybody"
+            let plain = tls.acceptsPlain ? "accept" : "refuse"
+            let clients = tls.clientsNeedCertificates ? "certified" : "anybody"
             text += "tls: { certificates: \(JSONText.of(tls.folder)), plain: \(plain), clients: \(clients) }\n"
         }
         switch file.cluster.users {
@@ -44,7 +44,7 @@ package enum SavedClusterFile {
 
     /// The files that a node needs besides the cluster file, and that no backup contains.
     static func missingFiles(of cluster: ClusterDescription) -> [String] {
-        var files: [String] = cluster.encryption.map { ["its certificates in \($0.folder)"] } ?? []
+        var files = cluster.encryption.map { ["its certificates in \($0.folder)"] } ?? []
         if case .file(let path)? = cluster.users { files.append("its users in \(path)") }
         return files
     }

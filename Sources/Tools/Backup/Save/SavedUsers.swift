@@ -24,7 +24,7 @@ package struct SavedUsers {
 
     /// Reads the file of a backup or of a node's map.
     package init(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
-        let path: String = "\(directory)/\(name)"
+        let path = "\(directory)/\(name)"
         guard let text = try? FileText.read(path) else {
             throw .inputOutput(
                 "can't read \(path), which has the users of ACL SETUSER: run this as its owner, or see \"Users in backups\" in docs/security.md"
@@ -42,7 +42,7 @@ package struct SavedUsers {
     package static func name(ofVersion version: Int) -> String { "users.\(version).json" }
 
     static func newestVersion(inGeneration directory: String) -> Int? {
-        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         let versions: [Int] = names.filter { $0.hasPrefix("users.") && $0.hasSuffix(".json") }.compactMap {
             Int($0.split(separator: ".")[1])
         }
@@ -67,7 +67,7 @@ package struct SavedUsers {
     /// The newest users of stopped nodes, from their copies and their replicas of the map: a copy may be a second behind. Nil if there is
     /// neither.
     package init?(nodes directories: [String], report: (String) -> Void) throws {
-        let folders: [String] = directories.map { "\($0)/\(ClusterDescription.mapName)" }
+        let folders = directories.map { "\($0)/\(ClusterDescription.mapName)" }
         guard folders.contains(where: { FileLookup.mayExist($0) }) else { return nil }
         for folder in folders where FileLookup.mayExist("\(folder)/\(Self.name)") {
             take(try SavedUsers(in: folder).changes)

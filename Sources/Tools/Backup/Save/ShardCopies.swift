@@ -50,11 +50,11 @@ package final class ShardCopies {
         defer { delete(["-log", "-wal", "-shm", "-journal"]) }
         do {
             // Skip this without `needsLeaders`: a move to a lost shard never ends. The files still show whether they are consistent.
-            let moved: Set<String>? = needsLeaders ? try status.endedKeyMoves() : nil
-            var copies: [Copy] = try copySnapshots()
-            let ends: [RollForward.Shard] = try fetchLogs(needsLeaders: needsLeaders)
+            let moved = needsLeaders ? try status.endedKeyMoves() : nil
+            var copies = try copySnapshots()
+            let ends = try fetchLogs(needsLeaders: needsLeaders)
             // Get the status before the slow roll-forward, since a later change can't be in the files.
-            let last: ClusterStatus = try source.status()
+            let last = try source.status()
             try check(last, movedBefore: moved)
             try rollForward(&copies, ends, needsWhole: needsLeaders)
             // Only leaders report splits, and a shard may have no leader right now. So the files are checked too.
@@ -84,7 +84,7 @@ package final class ShardCopies {
             let download = SnapshotDownload(shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, environment) {
                 if self.status.backupNeedsLog(of: shard.name) { self.follow(shard.name, after: $0.slot, at: $0.node) }
             }
-            let copied: SnapshotDownload.UncheckedCopy = try download.copy(meanwhile: keepUp)
+            let copied = try download.copy(meanwhile: keepUp)
             try finishPrevious()
             finishPrevious = { copies.append(Copy(shard: shard, cut: try download.finish(copied, meanwhile: self.keepUp).slot)) }
         }
@@ -96,7 +96,7 @@ package final class ShardCopies {
 
     private func follow(_ shard: String, after slot: Slot, at node: String) {
         // Include the nodes that did not answer, since one may be back as the leader.
-        let hosts: [String] = status.replicas(of: shard).map(\.node.client) + status.nodes.filter { $0.status == nil }.map(\.client)
+        let hosts = status.replicas(of: shard).map(\.node.client) + status.nodes.filter { $0.status == nil }.map(\.client)
         let log = BackupLog(path: path(shard) + "-log", after: slot, environment: environment)
         logs[shard] = LogDownload(shard, into: log, from: [node] + hosts.filter { $0 != node }, source)
     }
@@ -115,8 +115,8 @@ package final class ShardCopies {
     private func fetchLogs(needsLeaders: Bool) throws -> [RollForward.Shard] {
         let ends: [Slot?] = try downloads.map { download in
             try keepUp()
-            let leader: String? = status.leader(of: download.shard)
-            let end: Slot? = try download.end(askingFirst: status.nodes.first { $0.name == leader }?.client, retries: needsLeaders)
+            let leader = status.leader(of: download.shard)
+            let end = try download.end(askingFirst: status.nodes.first { $0.name == leader }?.client, retries: needsLeaders)
             guard end == nil, needsLeaders else { return end }
             throw ExitFailure.unavailable(
                 "no leader of \(download.shard) says where its log ends (\(download.problems)): start more than half of its nodes, "
@@ -165,7 +165,7 @@ package final class ShardCopies {
             throw ExitFailure.inputOutput(
                 "a snapshot has a transaction that another shard's log lacks: check decree status, and run this again")
         }
-        let added: [String: [SlottedEntry]] = try rollForward.run()
+        let added = try rollForward.run()
         for (index, name) in copies.map(\.shard.name).enumerated() {
             guard let cut = rollForward.cut.slots[name] else { continue }
             copies[index].cut = Slot(cut)
@@ -179,7 +179,7 @@ extension ClusterStatus {
     /// Whether the backup must fetch the shard's log. A release without `DECREE LOG` keeps its groups below the feature level of
     /// cross-shard transactions, so their logs are not needed.
     func backupNeedsLog(of shard: String) -> Bool {
-        let isNew: Bool = replicas(of: shard).allSatisfy { $0.node.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.v3.rawValue }
+        let isNew = replicas(of: shard).allSatisfy { $0.node.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.v3.rawValue }
         return shardNames.count > 1 && (isNew || takesTransactions(shard))
     }
 

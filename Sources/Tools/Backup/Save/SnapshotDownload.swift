@@ -30,7 +30,7 @@ final class SnapshotDownload {
         _ shard: String, of status: ClusterStatus, askingFirst endpoint: String, to path: String, _ source: any BackupSource,
         _ environment: StorageEnvironment, began: @escaping (OfferedSnapshot) -> Void
     ) {
-        let hosts: [String] = status.replicas(of: shard).filter(\.replica.hasKeys).map(\.node.client)
+        let hosts = status.replicas(of: shard).filter(\.replica.hasKeys).map(\.node.client)
         self.shard = shard
         self.source = source
         self.began = began
@@ -64,7 +64,7 @@ final class SnapshotDownload {
 
     /// Waits for the check, and returns the snapshot that ends up in the file. A damaged one is replaced by the next node's.
     func finish(_ copied: UncheckedCopy, meanwhile: () throws -> Void) throws -> OfferedSnapshot {
-        let node: String = copied.snapshot.node
+        let node = copied.snapshot.node
         do {
             try copied.check.wait(meanwhile: meanwhile)
             return copied.snapshot

@@ -28,7 +28,7 @@ struct UsersDownload {
 
     /// Fetches all changes that were acknowledged before `status`. Does nothing if the cluster has no map yet.
     mutating func catchUp(with status: ClusterStatus) throws {
-        let status: ClusterStatus = status.withMap
+        let status = status.withMap
         let chosen = Slot(status.chosenMax(Self.map))
         guard chosen > .none else {
             guard status.newestMap?.epoch ?? 0 > 0 else { return }
@@ -45,7 +45,7 @@ struct UsersDownload {
     }
 
     private mutating func readLog(at node: String) throws -> Bool {
-        let words: [String] = ["LOG", "READ", Self.map, String(slot.next.rawValue)]
+        let words = ["LOG", "READ", Self.map, String(slot.next.rawValue)]
         guard case .success(.bulk(let bytes)) = try source.ask(node, words, seconds: 5, meanwhile: {}),
             let entries = try? LogPage(bytes: bytes).entries, entries.first?.slot == slot.next
         else { return false }
@@ -59,10 +59,10 @@ struct UsersDownload {
         try? FileManager.default.removeItem(atPath: scratchPath)
         guard mkdir(scratchPath, 0o700) == 0 else { throw OutputFile.failure("make", scratchPath) }
         defer { try? FileManager.default.removeItem(atPath: scratchPath) }
-        let path: String = scratchPath + "/table.part"
+        let path = scratchPath + "/table.part"
         let download = SnapshotDownload(Self.map, of: status, askingFirst: "", to: path, source, .onRealFileSystem()) { _ in }
-        let snapshot: OfferedSnapshot = try download.run(meanwhile: {})
-        var found: SavedUsers = users ?? SavedUsers()
+        let snapshot = try download.run(meanwhile: {})
+        var found = users ?? SavedUsers()
         try found.take(table: path)
         users = found
         slot = snapshot.slot

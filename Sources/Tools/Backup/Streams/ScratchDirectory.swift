@@ -13,11 +13,11 @@ package enum ScratchDirectory {
     private static let paths = Mutex<Set<String>>([])
 
     package static func with<Value>(in parent: String? = nil, _ body: (String) throws -> Value) throws -> Value {
-        let path: String = try make(in: parent ?? defaultParent)
-        let lock: Int32 = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        let path = try make(in: parent ?? defaultParent)
+        let lock = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         flock(lock, LOCK_EX)
-        let isOutermost: Bool = paths.withLock { $0.insert(path).inserted && $0.count == 1 }
-        let signals: WatchedSignals? = isOutermost ? watchSignals() : nil
+        let isOutermost = paths.withLock { $0.insert(path).inserted && $0.count == 1 }
+        let signals = isOutermost ? watchSignals() : nil
         defer {
             paths.withLock {
                 delete(path)
@@ -48,9 +48,9 @@ package enum ScratchDirectory {
 
     private static func make(in parent: String) throws(ExitFailure) -> String {
         deleteAbandoned(in: parent)
-        var template: [CChar] = Array("\(parent)/\(prefix)XXXXXX".utf8CString)
+        var template = Array("\(parent)/\(prefix)XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
-            let cause: ExitFailure = OutputFile.failure("write into", parent)
+            let cause = OutputFile.failure("write into", parent)
             throw .inputOutput("\(cause); set TMPDIR to a directory with room for the backup")
         }
         return String(decoding: template.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
@@ -60,9 +60,9 @@ package enum ScratchDirectory {
     private static func deleteAbandoned(in parent: String) {
         func names(_ path: String) -> [String] { (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? [] }
         for path in names(parent).filter({ $0.hasPrefix(prefix) }).map({ "\(parent)/\($0)" }) where !names(path).isEmpty {
-            let lock: Int32 = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+            let lock = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
             guard lock >= 0 else { continue }
-            var status: stat = stat()
+            var status = stat()
             if fstat(lock, &status) == 0, status.st_uid == geteuid(), flock(lock, LOCK_EX | LOCK_NB) == 0 { delete(path) }
             close(lock)
         }

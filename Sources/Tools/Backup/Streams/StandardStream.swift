@@ -34,8 +34,8 @@ package struct StandardStream {
     }
 
     private static var sharesFileWithMessages: Bool {
-        var output: stat = stat()
-        var messages: stat = stat()
+        var output = stat()
+        var messages = stat()
         guard fstat(STDOUT_FILENO, &output) == 0, fstat(STDERR_FILENO, &messages) == 0 else { return false }
         return output.st_mode & S_IFMT != S_IFCHR && output.st_dev == messages.st_dev && output.st_ino == messages.st_ino
     }
@@ -43,9 +43,9 @@ package struct StandardStream {
     /// Reads `count` bytes, or fewer at the end of the stream.
     package func read(_ count: Int) throws(ExitFailure) -> [UInt8] {
         var bytes: [UInt8] = Array(repeating: 0, count: count)
-        var filled: Int = 0
+        var filled = 0
         while filled < count {
-            let got: Int = bytes.withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress?.advanced(by: filled), count - filled) }
+            let got = bytes.withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress?.advanced(by: filled), count - filled) }
             if got == 0 { break }
             if got > 0 { filled += got } else { try waitForInput() }
         }
@@ -78,7 +78,7 @@ package struct StandardStream {
     /// Called after a failed read. Another process that shares the descriptor may have made it non-blocking.
     private func waitForInput() throws(ExitFailure) {
         guard errno == EAGAIN || errno == EINTR else { throw OutputFile.failure("read", "the stream") }
-        var request: pollfd = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+        var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         _ = poll(&request, 1, -1)
     }
 }

@@ -41,7 +41,7 @@ package struct TarHeader: Hashable, Sendable {
         guard block.count == Self.blockBytes, Self.number(block[Self.checksumField]) == Self.checksum(block),
             let size = Self.number(block[Self.sizeField])
         else { return nil }
-        let prefix: String = block[Self.magicField].elementsEqual(Self.magic) ? Self.text(block[Self.prefixField]) : ""
+        let prefix = block[Self.magicField].elementsEqual(Self.magic) ? Self.text(block[Self.prefixField]) : ""
         name = (prefix.isEmpty ? "" : prefix + "/") + Self.text(block[Self.nameField])
         byteCount = size
         kind = block[Self.kindIndex] == 0 ? .file : Kind(rawValue: Unicode.Scalar(block[Self.kindIndex]))
@@ -54,7 +54,7 @@ package struct TarHeader: Hashable, Sendable {
         var block: [UInt8] = Array(repeating: 0, count: Self.blockBytes)
         func put(_ bytes: [UInt8], _ field: Range<Int>) { for (index, byte) in zip(field, bytes) { block[index] = byte } }
         func put(number: UInt64, _ field: Range<Int>) {
-            let digits: [UInt8] = Array(String(number, radix: 8).utf8)
+            let digits = Array(String(number, radix: 8).utf8)
             guard digits.count < field.count else {
                 return put(Self.binaryMark + withUnsafeBytes(of: number.bigEndian) { Array($0) }, field)
             }

@@ -28,7 +28,7 @@ package struct TarReader {
             guard salvages, reader.isTruncated else { throw error }
             printNow("THE REST OF THE BACKUP IS LOST: \(error)")
         }
-        var path: String = directory
+        var path = directory
         while let names = try? FileManager.default.contentsOfDirectory(atPath: path), names.count == 1 { path += "/\(names[0])" }
         return path
     }
@@ -54,14 +54,14 @@ package struct TarReader {
     /// Nil at the first of the two empty blocks that end an archive.
     private mutating func nextHeader() throws(ExitFailure) -> TarHeader? {
         guard offset > 0 else { return try firstHeader() }
-        let block: [UInt8] = try read(TarHeader.blockBytes, in: "a header")
+        let block = try read(TarHeader.blockBytes, in: "a header")
         if block.allSatisfy({ $0 == 0 }) { return nil }
         guard let header = TarHeader(block) else { throw damage }
         return header
     }
 
     private mutating func firstHeader() throws(ExitFailure) -> TarHeader {
-        let block: [UInt8] = try stream.read(TarHeader.blockBytes)
+        let block = try stream.read(TarHeader.blockBytes)
         offset = block.count
         if let header = TarHeader(block) { return header }
         guard !block.isEmpty else {
@@ -76,14 +76,14 @@ package struct TarReader {
     }
 
     private mutating func take(_ listed: TarHeader) throws(ExitFailure) {
-        var header: TarHeader = listed
+        var header = listed
         switch header.kind {
         case .file?, .directory?:
             header.name = attributes["path"] ?? header.name
             header.byteCount = attributes["size"].flatMap { UInt64($0) } ?? header.byteCount
             attributes = [:]
             guard header.kind == .file else { return }
-            let isMetadata: Bool = header.name.split(separator: "/").contains { MacMetadata.matches($0) }
+            let isMetadata = header.name.split(separator: "/").contains { MacMetadata.matches($0) }
             if isMetadata { try readContents(of: header) { _ in } } else { try writeFile(header) }
         case .longName?: attributes["path"] = TarHeader.text(try readAttributes(header)[...])
         case .attributes?: try takeRecords(try readAttributes(header).prefix(Int(header.byteCount)))
@@ -94,12 +94,12 @@ package struct TarReader {
 
     /// A pax record is `LENGTH NAME=VALUE\n`. The value of an extended attribute may contain any bytes.
     private mutating func takeRecords(_ bytes: ArraySlice<UInt8>) throws(ExitFailure) {
-        var rest: ArraySlice<UInt8> = bytes
+        var rest = bytes
         while rest.first ?? 0 != 0 {
-            let digits: ArraySlice<UInt8> = rest.prefix { $0 != UInt8(ascii: " ") }
+            let digits = rest.prefix { $0 != UInt8(ascii: " ") }
             guard let length = Int(TarHeader.text(digits)), length > digits.count, length <= rest.count else { throw damage }
-            let record: ArraySlice<UInt8> = rest.prefix(length - 1).dropFirst(digits.count + 1)
-            let name: String = TarHeader.text(record.prefix { $0 != UInt8(ascii: "=") })
+            let record = rest.prefix(length - 1).dropFirst(digits.count + 1)
+            let name = TarHeader.text(record.prefix { $0 != UInt8(ascii: "=") })
             guard !name.hasPrefix("GNU.sparse.") else {
                 throw .inputOutput("the stream has a sparse file: unpack it with tar, and name that directory")
             }
@@ -114,15 +114,15 @@ package struct TarReader {
     }
 
     private mutating func writeFile(_ header: TarHeader) throws(ExitFailure) {
-        let path: String = try makeParents(of: header.name)
-        let file: Int32 = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        let path = try makeParents(of: header.name)
+        let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw OutputFile.failure("make", path) }
         defer { close(file) }
         try readContents(of: header) { (chunk) throws(ExitFailure) in try OutputFile.write(chunk, to: file, named: path) }
     }
 
     private mutating func readContents(of header: TarHeader, _ take: ([UInt8]) throws(ExitFailure) -> Void) throws(ExitFailure) {
-        var rest: UInt64 = header.byteCount
+        var rest = header.byteCount
         while rest > 0 {
             let chunk = try stream.read(Int(min(rest, UInt64(StandardStream.chunkBytes))))
             guard !chunk.isEmpty else { throw noteTruncation(in: header.name) }
@@ -137,11 +137,11 @@ package struct TarReader {
     /// combining mark is a single `Character`.
     private func makeParents(of name: String) throws(ExitFailure) -> String {
         let slash = UInt8(ascii: "/")
-        let parts: [String] = name.utf8.split(separator: slash).map { String(decoding: $0, as: UTF8.self) }
+        let parts = name.utf8.split(separator: slash).map { String(decoding: $0, as: UTF8.self) }
         guard name.utf8.first != slash, !name.utf8.contains(0), !parts.contains(".."), let last = parts.last else {
             throw .inputOutput("the stream has '\(name)', which leads out of its directory: pack a backup with tar -C DIRECTORY -c .")
         }
-        var path: String = directory
+        var path = directory
         for part in parts.dropLast() {
             path += "/\(part)"
             guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw OutputFile.failure("make", path) }
@@ -151,7 +151,7 @@ package struct TarReader {
 
     /// Reads all padding too, or the writer would fail on a closed pipe.
     private mutating func readEnd() throws(ExitFailure) {
-        var chunk: [UInt8] = try read(TarHeader.blockBytes, in: "its end mark")
+        var chunk = try read(TarHeader.blockBytes, in: "its end mark")
         while !chunk.isEmpty {
             guard chunk.allSatisfy({ $0 == 0 }) else {
                 throw .inputOutput("the stream goes on behind its end mark: pipe in only one backup")
@@ -161,7 +161,7 @@ package struct TarReader {
     }
 
     private mutating func read(_ count: Int, in part: String) throws(ExitFailure) -> [UInt8] {
-        let bytes: [UInt8] = try stream.read(count)
+        let bytes = try stream.read(count)
         offset += bytes.count
         guard bytes.count == count else { throw noteTruncation(in: part) }
         return bytes

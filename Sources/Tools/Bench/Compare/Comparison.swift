@@ -46,8 +46,8 @@ package struct Comparison: ParsableArguments {
         try require(memory.map((128...1 << 20).contains) ?? true, "memory: 128 to 1048576")
         var testbed = testbed
         testbed.memoryBytes = memory.map { $0 << 20 }
-        let workloads: [Workload] = try chosenWorkloads()
-        let drivers: [any SystemDriver] = try systems.drivers(on: testbed)
+        let workloads = try chosenWorkloads()
+        let drivers = try systems.drivers(on: testbed)
         // Checks all settings before any server starts.
         for workload in workloads {
             for driver in drivers where workload.runs(on: driver.peer) {
@@ -69,11 +69,11 @@ package struct Comparison: ParsableArguments {
 
     /// The mixes and the workloads, with the options that override their defaults.
     private func chosenWorkloads() throws(BenchFailure) -> [Workload] {
-        let mixes: [String] = mixes.isEmpty && workloads.isEmpty ? ["set", "get"] : mixes
-        let named: [Workload] = try Workload.named(workloads)
+        let mixes = mixes.isEmpty && workloads.isEmpty ? ["set", "get"] : mixes
+        let named = try Workload.named(workloads)
         if let twice = named.first(where: { mixes.contains($0.name) }) { throw .usage("'\(twice.name)' is among both mixes and workloads") }
         return try (mixes.map { name throws(BenchFailure) in Workload(try Mix(name)) } + named).map { defaults in
-            var workload: Workload = defaults
+            var workload = defaults
             if !clients.isEmpty { workload.clients = clients }
             if let keys { workload.dataset.keys = keys }
             if let valueSize { workload.dataset.valueSize = valueSize }
@@ -85,16 +85,16 @@ package struct Comparison: ParsableArguments {
     private func measure(_ workloads: [Workload], _ drivers: [any SystemDriver], on testbed: Testbed, into report: inout FindingReport)
         throws
     {
-        let clusters: [Cluster] = try filledClusters(for: workloads, drivers, on: testbed)
+        let clusters = try filledClusters(for: workloads, drivers, on: testbed)
         // The systems share a device, so one system's deferred writes would be charged to the next system's load.
-        let sharesDevice: Bool = clusters.count > 1 && clusters[0].device != nil
+        let sharesDevice = clusters.count > 1 && clusters[0].device != nil
         if sharesDevice { for cluster in clusters { cluster.waitForDeferredWrites() } }
         for round in 1...rounds {
             for workload in workloads {
                 for count in workload.clients {
                     testbed.say("round \(round), \(workload.name): \(count) \(count == 1 ? "client" : "clients")")
                     for cluster in clusters where workload.runs(on: cluster.driver.peer) {
-                        let load: LoadSettings = try load(workload, cluster.driver, at: cluster.leader(), clients: count)
+                        let load = try load(workload, cluster.driver, at: cluster.leader(), clients: count)
                         testbed.record(
                             try cluster.measure(load.run), workload.name, cluster.driver.name, size: count, round: round, in: &report)
                         if sharesDevice, load.mix.reads < 100 { cluster.waitForDeferredWrites() }
@@ -106,7 +106,7 @@ package struct Comparison: ParsableArguments {
 
     /// Starts and fills all systems concurrently, since one that waits for its syncs leaves the CPUs to the others.
     private func filledClusters(for workloads: [Workload], _ drivers: [any SystemDriver], on testbed: Testbed) throws -> [Cluster] {
-        let dataset: Workload.Dataset = workloads[0].dataset
+        let dataset = workloads[0].dataset
         let clusters: [Cluster] = try drivers.filter { driver in workloads.contains { $0.runs(on: driver.peer) } }.map { driver in
             testbed.say("\(driver.name): started and filled")
             return try testbed.start((driver as? DecreeDriver)?.sharded(count: dataset.shards) { _ in "leader: dc1" } ?? driver)
@@ -162,7 +162,7 @@ package struct Comparison: ParsableArguments {
     }
 
     private func section(_ workload: Workload) -> FindingReport.Section {
-        let values: String = workload.hasValues ? ", values of \(workload.dataset.valueSize) bytes" : ""
+        let values = workload.hasValues ? ", values of \(workload.dataset.valueSize) bytes" : ""
         let loop = rate.map { "Open loop of \(Text.number($0)) a second" } ?? "Closed loop"
         let note: String =
             "\(workload.summary). \(loop), \(Text.number(workload.dataset.keys)) keys\(values); clients at the leader. CPU, I/Os and "
@@ -171,7 +171,7 @@ package struct Comparison: ParsableArguments {
     }
 
     private func note(on driver: any SystemDriver, _ workloads: [Workload]) -> String {
-        let missing: [String] = workloads.filter { !$0.runs(on: driver.peer) }.map(\.name)
+        let missing = workloads.filter { !$0.runs(on: driver.peer) }.map(\.name)
         return "\(driver.name): \(driver.guarantee)" + (missing.isEmpty ? "" : " It can't run \(missing.joined(separator: ", ")).")
     }
 }

@@ -31,14 +31,14 @@ extension LoadLoop {
     }
 
     private func endBatch(_ connection: LoadConnection, hasWrite: Bool) {
-        let waits: Bool = hasWrite && replicaWait != nil
+        let waits = hasWrite && replicaWait != nil
         if waits { connection.output.append(replicaWaitRequest) }
         connection.pending[connection.pending.count - 1].batchEnd =
             !waits ? .ownReply : replicaWait?.hasPrelude == true ? .prelude : .replicaWait
     }
 
     func take(_ reply: Response, _ connection: LoadConnection, _ now: UInt64) {
-        let index: Int = connection.answered
+        let index = connection.answered
         if index > 0, connection.pending[index - 1].batchEnd == .prelude {
             connection.pending[index - 1].batchEnd = .replicaWait
             return
@@ -53,7 +53,7 @@ extension LoadLoop {
 
     private func check(_ reply: Response, to operation: OperationSource.Next, _ now: UInt64) -> Response.Failure? {
         if case .failure(let failure) = reply { return failure }
-        let isRead: Bool = operation.request == .get
+        let isRead = operation.request == .get
         if let expected: ExpectedReply = settings.command?.reply ?? (settings.checksReplies ? (isRead ? .value : .done) : nil) {
             return expected.matches(reply, key: operation.key, settings) ? nil : .wrongReply
         }
@@ -66,10 +66,10 @@ extension LoadLoop {
     }
 
     private func finishBatch(_ connection: LoadConnection, waitFailure: Response.Failure?, _ now: UInt64) {
-        let count: Int = connection.answered
+        let count = connection.answered
         connection.answered = 0
         for _ in 0..<count {
-            var pending: LoadConnection.Pending = connection.pending.removeFirst()
+            var pending = connection.pending.removeFirst()
             if pending.failure == nil, pending.operation.request == .set { pending.failure = waitFailure }
             finish(pending, connection, now)
         }

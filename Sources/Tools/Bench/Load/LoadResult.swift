@@ -102,12 +102,12 @@ package struct LoadOutcome: Sendable {
                     try server.values(of: batch.map(settings.keys.text), isLocal: isLocal).map { try $0.get() }
                 }
                 // Retry, since the leader may be changing.
-                var found: [[UInt8]?]? = try? read()
+                var found = try? read()
                 for _ in 0..<3 where found == nil {
                     server = try Server(endpoint, settings.peer, timeout: 15)
                     found = try? read()
                 }
-                let values: [[UInt8]?] = try found ?? read()
+                let values = try found ?? read()
                 sum = zip(batch, values).map { checkedKeys.verdict($0, holds: $1, among: expected) }.reduce(sum, +)
             }
         }

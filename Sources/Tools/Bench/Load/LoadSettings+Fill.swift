@@ -7,7 +7,7 @@ extension LoadSettings {
     )
         throws(BenchFailure) -> LoadOutcome
     {
-        let verb: String = mix == .get ? "read" : "written"
+        let verb = mix == .get ? "read" : "written"
         return try LoadLoop(self, control: control) { point in
             let (count, rate) = (min(control.completedCount * keysPerWrite, keys.count), point.perSecond * Double(keysPerWrite))
             say("\(Text.number(count)) of \(Text.number(keys.count)) keys are \(verb), \(Text.number(rate))/s")

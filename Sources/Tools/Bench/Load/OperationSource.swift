@@ -102,7 +102,7 @@ struct OperationSource {
     }
 
     private mutating func writeValue(into queue: inout ByteQueue) {
-        let start: Int = random.number(below: Self.valueStarts)
+        let start = random.number(below: Self.valueStarts)
         valueBytes[start..<start + settings.valueSize].withUnsafeBufferPointer { queue.append(bulk: $0) }
     }
 

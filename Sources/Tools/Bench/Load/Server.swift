@@ -8,7 +8,7 @@ package struct Server {
     private let client: BlockingClient<BlockingSocket>
 
     package init(_ endpoint: Endpoint, _ peer: LoadSettings.Peer = .redis, timeout: Double = 2) throws(BenchFailure) {
-        let address: SocketAddress = try endpoint.resolved()
+        let address = try endpoint.resolved()
         do { client = BlockingClient(try BlockingSocket(address: address.bytes, seconds: timeout)) } catch {
             throw error.failure(at: endpoint)
         }
@@ -34,8 +34,8 @@ package struct Server {
     /// Sends encoded Redis commands as a pipeline, and skips over their replies, which may be long and nested. Returns the first reply's
     /// integer value or item count, and the total size of the replies.
     func skim(_ requests: [[UInt8]]) throws(BenchFailure) -> (number: Int?, bytes: Int) {
-        var missing: Int = requests.count
-        var end: Int = 0
+        var missing = requests.count
+        var end = 0
         var (number, error): (Int?, String?)
         try exchange(requests.flatMap(\.self)) { input throws(MalformedReply) -> ((), end: Int)? in
             while missing > 0, end < input.count,
@@ -78,7 +78,7 @@ package struct Server {
         }
         // A replica of Redis refuses the command, and answers from its own copy anyway.
         if isLocal { _ = try? ask(["READONLY"]) }
-        let pipeline: [UInt8] = keys.flatMap { Reply.request(["GET", $0]) }
+        let pipeline = keys.flatMap { Reply.request(["GET", $0]) }
         return try keys.indices.map { try ask($0 == 0 ? pipeline : [], "a get") }
     }
 

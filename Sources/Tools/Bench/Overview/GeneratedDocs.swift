@@ -48,7 +48,7 @@ package struct GeneratedDocs {
         self.root = root
         _ = try pages { _ in "" }
         for path in Block.allCases.map(\.page) + Chart.allCases.map(\.path) {
-            let folder: String = URL(fileURLWithPath: "\(root)/\(path)").deletingLastPathComponent().path
+            let folder = URL(fileURLWithPath: "\(root)/\(path)").deletingLastPathComponent().path
             guard access(folder, W_OK) == 0 else { throw BenchFailure.usage("can't write into \(folder): \(Socket.lastError)") }
         }
     }
@@ -80,7 +80,7 @@ package struct GeneratedDocs {
 
     /// Reads the pages again, since they may have been edited during the run.
     private func write(_ markdown: (Block) -> String?, _ charts: [(Chart, BarChart)]) throws {
-        let files: [(path: String, text: String)] = try pages(markdown) + charts.map { ($0.path, $1.svg) }
+        let files = try pages(markdown) + charts.map { ($0.path, $1.svg) }
         for (path, text) in files { try text.write(toFile: "\(root)/\(path)", atomically: true, encoding: .utf8) }
     }
 
@@ -89,9 +89,9 @@ package struct GeneratedDocs {
             guard let text = try? String(contentsOfFile: "\(root)/\(page)", encoding: .utf8) else {
                 throw BenchFailure.usage("can't read \(root)/\(page): --docs takes a checkout of Decree")
             }
-            var lines: [String] = text.components(separatedBy: "\n")
+            var lines = text.components(separatedBy: "\n")
             for block in Block.allCases where block.page == page {
-                let opening: String = "<!-- measured: \(block.rawValue) -->"
+                let opening = "<!-- measured: \(block.rawValue) -->"
                 // If a block's end marker were missing, the text up to the next block's end marker would be overwritten.
                 guard let first = lines.firstIndex(of: opening), lines.lastIndex(of: opening) == first,
                     let last = lines[(first + 1)...].firstIndex(where: { $0.hasPrefix("<!--") }), lines[last] == "<!-- end -->"

@@ -51,12 +51,12 @@ package struct Overview: ParsableArguments {
         try require(docs == nil || missing.isEmpty, "the docs also need the parts \(missing.joined(separator: " "))")
         try require(docs == nil || systems.contains("decree"), "the docs need decree among the systems")
         // Check all options and prerequisites first, since the run takes many minutes.
-        let drivers: [any SystemDriver] = try Systems.parse(["--systems"] + systems.distinct + ["--port=\(port)"]).drivers(on: testbed)
+        let drivers = try Systems.parse(["--systems"] + systems.distinct + ["--port=\(port)"]).drivers(on: testbed)
         guard docs == nil || drivers.count == systems.distinct.count else {
             throw BenchFailure("the docs would lose a system: install it, or name the others with --systems")
         }
-        let pages: GeneratedDocs? = try docs.map { try GeneratedDocs(root: $0) }
-        let delay: SyncDelay = testbed.syncDelay ?? SyncDelay(nanoseconds: 2_000_000)
+        let pages = try docs.map { try GeneratedDocs(root: $0) }
+        let delay = testbed.syncDelay ?? SyncDelay(nanoseconds: 2_000_000)
         if parts.contains(where: \.delaysSyncs) { _ = try DiskSupervisor(delay: delay) }
         if parts.contains(.memory) { _ = try ControlGroup(.memory(bytes: memoryMiB << 20)) }
         // Without a quota the gain is only estimated, which the docs do not show.
@@ -64,12 +64,12 @@ package struct Overview: ParsableArguments {
         var report = FindingReport(
             title: "Overview", subtitle: try Machine(testbed: testbed).description(drivers), sections: [],
             notes: [BlockDevice.note(for: testbed.directory)] + drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
-        let start: UInt64 = Clock.now()
+        let start = Clock.now()
         var measured: Set<Part> = []
         for part in parts.distinct {
-            let failureCount: Int = report.failures.count
+            let failureCount = report.failures.count
             if let plan = try plan(part, after: report, on: testbed) {
-                var partTestbed: Testbed = testbed
+                var partTestbed = testbed
                 partTestbed.syncDelay = part.delaysSyncs ? delay : nil
                 let command: String = (["decree bench"] + plan.words + (part.delaysSyncs ? ["--sync-delay", delay.argument] : []))
                     .joined(separator: " ")
@@ -97,7 +97,7 @@ package struct Overview: ParsableArguments {
         let known = report.findings.filter { $0.scenario == "writes/set" && $0.system == "Decree" }
         let line = "compare --rounds \(rounds) --systems decree --workloads set --keys \(keys) --seconds \(Text.short(seconds))"
         // This run is not part of the report, and must not overwrite the saved results.
-        var unsaved: Testbed = testbed
+        var unsaved = testbed
         unsaved.save = { _ in }
         let findings = try known.isEmpty ? plan(line, Comparison.run).run(unsaved).findings : known
         return max(1, Int(findings.figures("throughput").map(\.value).median / 4))
@@ -112,17 +112,17 @@ package struct Overview: ParsableArguments {
         let compare = comparison(rounds: rounds)
         let onDisk =
             comparison(without: Set(systems).subtracting(["decree", "kvrocks"]), rounds: rounds) + " --seconds \(Text.short(2 * seconds))"
-        let short: String = Text.short(seconds / 4)
-        let recovering: [String] = systems.distinct.filter { $0 != "kvrocks" }
+        let short = Text.short(seconds / 4)
+        let recovering = systems.distinct.filter { $0 != "kvrocks" }
         func recovery(without other: String? = nil) -> String {
             "recovery --systems " + Systems.withFailoverVariants(recovering).filter { $0 != other }.joined(separator: " ")
         }
-        let hasDecree: Bool = systems.contains("decree")
+        let hasDecree = systems.contains("decree")
         switch part {
         case .writes, .slowWrites:
             return try plan("\(compare) --workloads set --keys \(keys) --seconds \(Text.short(seconds))", Comparison.run)
         case .loads:
-            let workloads: String = "get get-pipelined set-pipelined script-limiter script-queue script-read"
+            let workloads = "get get-pipelined set-pipelined script-limiter script-queue script-read"
             return try plan("\(compare) --workloads \(workloads) --keys \(keys) --seconds \(short)", Comparison.run)
         case .latency, .slowLatency:
             return try plan("\(compare) --workloads set --clients 1 --keys 100 --seconds \(Text.short(seconds / 8))", Comparison.run)
@@ -136,18 +136,18 @@ package struct Overview: ParsableArguments {
             return try plan("\(onDisk) --workloads large-get large-set --keys \(memoryKeys) --memory \(memoryMiB)", Comparison.run)
         case .recovery where !recovering.isEmpty:
             // Election timeouts are random, so this needs several rounds. A large dataset would only add a long fill to each.
-            let sizes: String = "--sizes \(keys / 5) --keys \(keys / 5)"
+            let sizes = "--sizes \(keys / 5) --keys \(keys / 5)"
             return try plan("\(recovery()) --rounds \(rounds) --scenarios leader frozen all power \(sizes)", Recovery.run)
         case .largeRecovery where !recovering.isEmpty:
-            let sizes: String = "--sizes \(keys * 2) --keys \(keys * 2) --missed \(keys * 2 / 5)"
+            let sizes = "--sizes \(keys * 2) --keys \(keys * 2) --missed \(keys * 2 / 5)"
             // Filling etcd takes most of the time, so it runs only with the faster of its two timer settings.
             return try plan("\(recovery(without: "etcd")) --scenarios all power follower wiped \(sizes)", Recovery.run)
         case .damage where !recovering.isEmpty: return try plan("\(recovery()) --scenarios damage --keys \(keys * 2)", Recovery.run)
         case .shards where hasDecree:
-            let load: String = "--workloads set-8-shards set-64-shards --keys \(keys) --seconds \(Text.short(seconds))"
+            let load = "--workloads set-8-shards set-64-shards --keys \(keys) --seconds \(Text.short(seconds))"
             return try plan("compare --rounds \(rounds) --systems decree \(load)", Comparison.run)
         case .idle where hasDecree:
-            let sizes: String = "--sizes \(min(max(10, keys / 50), 1000)) --keys \(keys / 50) --rest \(Text.short(4 * seconds))"
+            let sizes = "--sizes \(min(max(10, keys / 50), 1000)) --keys \(keys / 50) --rest \(Text.short(4 * seconds))"
             return try plan("cluster --scenarios idle \(sizes)", ClusterBenchmark.run)
         case .machines where hasDecree:
             return try plan("cluster --scenarios machines --keys \(keys * 2) --seconds \(Text.short(seconds))", ClusterBenchmark.run)
@@ -157,7 +157,7 @@ package struct Overview: ParsableArguments {
         case .large where hasDecree:
             return try plan("cluster --scenarios large --types hash zset --sizes \(keys)", ClusterBenchmark.run)
         case .operations where hasDecree:
-            let sizes: String = "--sizes \(max(1, keys / 1000)) --keys 100 --seconds \(short) --rest 0.1"
+            let sizes = "--sizes \(max(1, keys / 1000)) --keys 100 --seconds \(short) --rest 0.1"
             return try plan("cluster --scenarios backup split \(sizes)", ClusterBenchmark.run)
         case .steady, .tables, .hashes, .memory, .recovery, .largeRecovery, .damage, .shards, .machines, .idle, .wan, .large, .operations:
             return nil
@@ -165,7 +165,7 @@ package struct Overview: ParsableArguments {
     }
 
     private func plan<Options: ParsableArguments>(_ line: String, _ run: (Options) -> (Testbed) throws -> FindingReport) throws -> Plan {
-        let words: [String] = line.split(separator: " ").map(String.init)
+        let words = line.split(separator: " ").map(String.init)
         return Plan(words: words, run: run(try Options.parse(words.dropFirst() + ["--port=\(port)"])))
     }
 }

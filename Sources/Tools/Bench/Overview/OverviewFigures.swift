@@ -19,7 +19,7 @@ package struct OverviewFigures {
     }
 
     func chart(_ chart: GeneratedDocs.Chart) -> BarChart {
-        let slow: String = "\(delay) more for each sync"
+        let slow = "\(delay) more for each sync"
         switch chart {
         case .throughput:
             let loads: [(title: String, scenario: String)] = [
@@ -69,7 +69,7 @@ package struct OverviewFigures {
     private func footnotes(of block: GeneratedDocs.Block) -> [String] {
         guard !block.isInReadme, block == .setup || block.parts != Overview.Part.comparisons else { return [] }
         // Name the machine, unless this run also writes the `setup` block. An older `setup` may describe another machine.
-        let machine: [String] = Overview.Part.comparisons.isSubset(of: options.parts) ? [] : [report.subtitle]
+        let machine = Overview.Part.comparisons.isSubset(of: options.parts) ? [] : [report.subtitle]
         // Kills and damage cause errors on purpose.
         return machine + (block == .recovery || block == .damage ? [] : errors(in: block.parts))
     }
@@ -103,10 +103,10 @@ package struct OverviewFigures {
 
     private var headline: String {
         let rows: [[String]] = headlineLoads.map { title, scenario in
-            let own: [Figure] = throughput(scenario, Self.decree)
+            let own = throughput(scenario, Self.decree)
             return [title, own.summary ?? Self.absent]
                 + peers.map { peer in
-                    let ratio: Double = own.map(\.value).median / throughput(scenario, peer).map(\.value).median
+                    let ratio = own.map(\.value).median / throughput(scenario, peer).map(\.value).median
                     return ratio.isFinite ? Text.plain(ratio, digits: ratio < 1 ? 2 : 1) + " ×" : Self.absent
                 }
         }
@@ -114,7 +114,7 @@ package struct OverviewFigures {
     }
 
     private var rates: String {
-        let systems: [String] = [Self.decree] + peers
+        let systems = [Self.decree] + peers
         let rows = headlineLoads.map { title, scenario in [title] + systems.map { throughput(scenario, $0).summary ?? Self.absent } }
         return Text.markdownTable([["64 clients"] + systems] + rows)
     }
@@ -123,7 +123,7 @@ package struct OverviewFigures {
         let rounds: String =
             options.rounds == 1
             ? "Comparisons show one round." : "Comparisons show medians of \(options.rounds) rounds; lines show their range."
-        let others: [String] = Overview.Part.allCases.filter { !measured.contains($0) }.map { "`\($0.rawValue)`" }
+        let others = Overview.Part.allCases.filter { !measured.contains($0) }.map { "`\($0.rawValue)`" }
         return
             "\(report.subtitle)\nThere are \(Text.number(options.keys)) keys, and `SET` is measured for \(Text.short(options.seconds)) s. "
             + rounds + (others.isEmpty ? "" : "\nThese parts are from another run: \(Text.list(others)).")
@@ -167,8 +167,8 @@ package struct OverviewFigures {
     }
 
     private var gain: String {
-        let gains: [Double] = report.findings.filter { $0.scenario == Self.machines }.figures(MachinesScenario.gain).map(\.value)
-        let range: [String] = [gains.min(), gains.max()].map { $0.map { Text.plain($0, digits: 1) } ?? Self.absent }
+        let gains = report.findings.filter { $0.scenario == Self.machines }.figures(MachinesScenario.gain).map(\.value)
+        let range = [gains.min(), gains.max()].map { $0.map { Text.plain($0, digits: 1) } ?? Self.absent }
         return "With the same share of a processor for each node, \(size(Self.machines)) nodes serve "
             + "[\(range.distinct.joined(separator: " to ")) times the rate of three](docs/performance.md#more-machines)."
     }
@@ -178,10 +178,10 @@ package struct OverviewFigures {
             ("`SET`", "set"), ("`SET`, pipelines of 16", "set-pipelined"), ("`GET`", "get"), ("`GET`, pipelines of 16", "get-pipelined"),
         ]
         let rows: [[String]] = loads.map { title, name in
-            let names: [String] = [true, false].map { MachinesScenario.rowName(name, isBaseline: $0) }
+            let names = [true, false].map { MachinesScenario.rowName(name, isBaseline: $0) }
             return [title] + names.map { cell("throughput", Self.machines, $0) } + [cell(MachinesScenario.gain, Self.machines, names[1])]
         }
-        let quota: String = cell(MachinesScenario.quota, Self.machines, MachinesScenario.rowName("set", isBaseline: true))
+        let quota = cell(MachinesScenario.quota, Self.machines, MachinesScenario.rowName("set", isBaseline: true))
         return Text.markdownTable([["\(quota) of a core each", "3 nodes", "\(size(Self.machines)) nodes", "gain"]] + rows)
     }
 
@@ -236,7 +236,7 @@ package struct OverviewFigures {
 
     private func bar(_ name: String, _ figures: [Figure], isHighlighted: Bool) -> BarChart.Bar? {
         // A load without a successful operation has a latency of 0, which would look best.
-        let measured: [Figure] = figures.filter { $0.unit != .microseconds || $0.value > 0 }
+        let measured = figures.filter { $0.unit != .microseconds || $0.value > 0 }
         return measured.first.map { BarChart.Bar(name: name, values: measured.map(\.value), unit: $0.unit, isHighlighted: isHighlighted) }
     }
 

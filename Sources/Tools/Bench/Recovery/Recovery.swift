@@ -84,7 +84,7 @@ package struct Recovery: ParsableArguments {
         try plan.ownServer?.checkDirectory(on: testbed)
         let relay = try distance.isEmpty ? nil : Relay.start(plan.drivers.flatMap { ($0 as? DecreeDriver)?.relayLinks ?? [] })
         defer { _ = try? relay?.stop() }
-        var unwritten: [GeneratedDocs.Block] = pages?.blocks ?? []
+        var unwritten = pages?.blocks ?? []
         return try measure(plan, on: testbed) { report, remaining in
             let measured = unwritten.filter { Self.scenarios(of: $0).allSatisfy { !remaining.contains($0) } }
             // Publish no figures after a failed check.
@@ -118,7 +118,7 @@ package struct Recovery: ParsableArguments {
                     defer { trial.damage = run.nextPlan }
                     return try run.measure(damage, round: trial.round)
                 }
-                let line: String = report.add(result, of: trial)
+                let line = report.add(result, of: trial)
                 testbed.save(report.current)
                 say(line)
             } while trial.damage != nil
@@ -132,7 +132,7 @@ package struct Recovery: ParsableArguments {
     }
 
     private func blocks(measuredBy plan: RecoveryPlan) throws(BenchFailure) -> [GeneratedDocs.Block] {
-        let timed: [Scenario] = Self.scenarios(of: .recovery)
+        let timed = Self.scenarios(of: .recovery)
         let blocks = [GeneratedDocs.Block.recovery, .damage].filter { Self.scenarios(of: $0).allSatisfy(plan.scenarios.contains) }
         try require(!blocks.isEmpty, "the docs need the scenario damage, or each of \(Text.list(timed.map(\.rawValue)))")
         let hasSystems = Set(plan.drivers.map(\.name)).isSuperset(of: ["Decree", "etcd", "Valkey"])

@@ -20,7 +20,7 @@ struct RecoveryReport {
         let machine = Machine(testbed: testbed)
         for driver in drivers { labels[driver.name] = try machine.label(driver) }
         let scenarios = plan.scenarios
-        let roundTrips: String = options.distance.map(Text.short).joined(separator: "/")
+        let roundTrips = options.distance.map(Text.short).joined(separator: "/")
         let legend: [String] =
             [
                 "checked writes: all that were acknowledged, also those of the fill and the probes. Each byte of a value is compared.",

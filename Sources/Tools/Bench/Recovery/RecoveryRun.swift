@@ -96,7 +96,7 @@ final class RecoveryRun {
         try cluster.startAll()
         let clients = try [Mix.set, .get].map { mix in
             // One client for each node retries quickly until it succeeds.
-            var probe: LoadSettings = try sideLoad("ap", clients: load.endpoints.count)
+            var probe = try sideLoad("ap", clients: load.endpoints.count)
             probe.mix = mix
             probe.isChecked = mix == .set
             probe.pause = 0.002
@@ -139,8 +139,8 @@ final class RecoveryRun {
         }
         let before = outcome.result.timeline.filter { $0.at + load.interval < Clock.seconds(from: outcome.began, to: events[0].moment) }
         warning = Overload.warning(in: before, rate: options.rate, roundTrip: cluster.driver.longestRoundTrip)
-        let returned: UInt64 = cluster.driver.failsOver ? events[1].moment : .max
-        let pause: [Figure] = cluster.driver.failsOver ? [Figure("at its return", outage(after: returned), .seconds)] : []
+        let returned = cluster.driver.failsOver ? events[1].moment : .max
+        let pause = cluster.driver.failsOver ? [Figure("at its return", outage(after: returned), .seconds)] : []
         return [Figure("outage", outage(after: events[0].moment, before: returned), .seconds)] + pause + [
             Figure("longest latency", outcome.result.latency(\.max) / 1e6, .seconds), Figure("writes", outcome.result.count),
         ]
@@ -190,12 +190,12 @@ final class RecoveryRun {
         control.preserveKeys()
         note("killed")
         cluster.kill([node])
-        let before: Int = control.completedCount
+        let before = control.completedCount
         control.completedMax = before + options.missed
         if isWiped { try cluster.wipe(node) }
         Clock.sleep(options.away)
         while case let count = control.completedCount, count < control.completedMax {
-            let reportAt: UInt64 = Clock.now() + Clock.nanoseconds(10)
+            let reportAt = Clock.now() + Clock.nanoseconds(10)
             try cluster.wait("the writes that the follower misses") {
                 control.completedCount >= (Clock.now() < reportAt ? control.completedMax : count + 1)
             }
@@ -205,7 +205,7 @@ final class RecoveryRun {
                 )
             }
         }
-        let paused: Int = control.completedCount
+        let paused = control.completedCount
         control.completedMax = .max
         try cluster.wait("the load to continue") { control.completedCount > paused }
         return paused - before
@@ -274,7 +274,7 @@ final class RecoveryRun {
     }
 
     private func runOpenLoop(during body: (_ probe: LoadControl) throws -> Void) throws -> LoadOutcome {
-        var open: LoadSettings = load
+        var open = load
         open.rate = options.rate
         return try runProbed(open, during: body)
     }
@@ -282,7 +282,7 @@ final class RecoveryRun {
     /// Runs `load` together with a probe that always has a free connection, and so notices when the system accepts writes again. The load's
     /// own clients may all be stuck on requests to a dead leader, in etcd for 7 s.
     private func runProbed(_ load: LoadSettings, during body: (_ probe: LoadControl) throws -> Void) throws -> LoadOutcome {
-        var probe: LoadSettings = try sideLoad("ap", clients: 128)
+        var probe = try sideLoad("ap", clients: 128)
         probe.timeout = 1 + 2 * cluster.driver.longestRoundTrip
         probe.rate = 100 / probe.timeout
         probe.pause = 0.2
@@ -297,7 +297,7 @@ final class RecoveryRun {
 
     /// A load on other keys of the same shard.
     private func sideLoad(_ prefix: String, clients: Int) throws -> LoadSettings {
-        var side: LoadSettings = load
+        var side = load
         side.keys = try KeySpace(count: max(clients, min(load.keys.count, 100_000)), prefixes: [.init(prefix)])
         side.clients = clients
         side.checkedKeys = nil
@@ -311,10 +311,10 @@ final class RecoveryRun {
 
     private func check() throws -> [Figure] {
         try cluster.waitUntilWritable()
-        let driver: any SystemDriver = cluster.driver
-        let endpoints: [Endpoint] = caughtUpNode.map { [driver.endpoints[$0]] } ?? driver.writableEndpoints.suffix(1)
+        let driver = cluster.driver
+        let endpoints = caughtUpNode.map { [driver.endpoints[$0]] } ?? driver.writableEndpoints.suffix(1)
         let verdicts = try outcomes.map { try $0.verify(through: endpoints, isLocal: caughtUpNode != nil) }
-        let acknowledged: Int = outcomes.compactMap(\.checkedKeys?.acknowledgedCount).reduce(0, +)
+        let acknowledged = outcomes.compactMap(\.checkedKeys?.acknowledgedCount).reduce(0, +)
         return [Figure("acknowledged", acknowledged)] + verdicts.reduce(CheckedKeys.Verdict(), +).figures(mustLose: !driver.isDurable)
     }
 }

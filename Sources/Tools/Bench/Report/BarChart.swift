@@ -49,8 +49,8 @@ struct BarChart {
     private var longestName: Int { panels.flatMap(\.bars).map(\.name.count).max() ?? 0 }
 
     var svg: String {
-        var top: Double = Self.margin
-        var parts: [String] = Self.paragraph(title, size: 15, #"font-weight="600""#, top: &top)
+        var top = Self.margin
+        var parts = Self.paragraph(title, size: 15, #"font-weight="600""#, top: &top)
         for panel in panels {
             top += 10
             parts += draw(panel, top: &top)
@@ -65,8 +65,8 @@ struct BarChart {
     /// Each panel is an image of its own, so that a wide window shows them side by side.
     var html: String {
         let images: [String] = panels.map { panel in
-            var top: Double = Self.margin
-            let parts: [String] = draw(panel, top: &top)
+            var top = Self.margin
+            let parts = draw(panel, top: &top)
             return Self.image(panel.title, of: [panel], parts, bottom: top)
         }
         return "<h3>\(HTML.escaped(title))</h3><div class=bars>\(images.joined())</div>"
@@ -78,10 +78,10 @@ struct BarChart {
         // On a scale of its own, a single bar is always full.
         let sharesScale = sharesScale || panels.allSatisfy { $0.bars.count == 1 }
         return panels.flatMap { panel in
-            let longest: Double = (sharesScale ? panels.flatMap(\.bars) : panel.bars).map(\.values.median).max() ?? 0
+            let longest = (sharesScale ? panels.flatMap(\.bars) : panel.bars).map(\.values.median).max() ?? 0
             return [panel.title]
                 + panel.bars.map { bar in
-                    let length: Int = longest > 0 ? max(1, Int((40 * bar.values.median / longest).rounded())) : 1
+                    let length = longest > 0 ? max(1, Int((40 * bar.values.median / longest).rounded())) : 1
                     let blanks = String(repeating: " ", count: longestName - bar.name.count)
                     return "  \(bar.name)\(blanks) \(String(repeating: "█", count: length)) \(bar.label)"
                 }
@@ -108,17 +108,17 @@ struct BarChart {
     /// Returns the SVG elements of a panel, and moves `top` below it.
     private func draw(_ panel: Panel, top: inout Double) -> [String] {
         let axis = Axis((sharesScale ? panels.flatMap(\.bars) : panel.bars).flatMap(\.extent), .linear, label: Text.short)
-        let nameLength: Int = panels.flatMap(\.bars).map(\.name.count).filter { $0 <= Self.besideNameLengthMax }.max() ?? 0
-        let origin: Double = Self.margin + Double(nameLength) * Self.fontSize * Self.characterWidth + 10
-        let right: Double = Self.width - Self.margin
+        let nameLength = panels.flatMap(\.bars).map(\.name.count).filter { $0 <= Self.besideNameLengthMax }.max() ?? 0
+        let origin = Self.margin + Double(nameLength) * Self.fontSize * Self.characterWidth + 10
+        let right = Self.width - Self.margin
         func x(_ value: Double?) -> Double { origin + axis.share(value ?? 0) * (right - Self.valueWidth - origin) }
-        var parts: [String] = Self.paragraph(panel.title, #"font-weight="600""#, top: &top)
+        var parts = Self.paragraph(panel.title, #"font-weight="600""#, top: &top)
         for bar in panel.bars {
-            let isNameAbove: Bool = bar.name.count > nameLength
+            let isNameAbove = bar.name.count > nameLength
             if isNameAbove { parts += Self.paragraph(bar.name, "", top: &top) }
-            let middle: Double = top + Self.lineHeight / 2
+            let middle = top + Self.lineHeight / 2
             if !isNameAbove { parts.append(Self.text(bar.name, x: Self.margin, y: middle + 4.5, "")) }
-            let color: String = bar.isHighlighted ? "#3b82f6" : "#b4bcc9"
+            let color = bar.isHighlighted ? "#3b82f6" : "#b4bcc9"
             parts.append(Self.box(from: origin, to: x(bar.values.median), middle: middle, height: 16, color))
             if bar.range.count > 1 {
                 parts.append(Self.box(from: x(bar.range.min()), to: x(bar.range.max()), middle: middle, height: 1.5, "#1d2430"))

@@ -45,7 +45,7 @@ package struct Figure: Encodable, Sendable {
 
     /// Reads back every key of the filled loads, and counts the missing ones.
     init(missingOf loads: [LoadSettings], say: @escaping (String) -> Void) throws {
-        let missing: [Int] = try loads.map { try $0.filling(mix: .get).runFill(say: say).result.missing }
+        let missing = try loads.map { try $0.filling(mix: .get).runFill(say: say).result.missing }
         self.init("missing keys", missing.reduce(0, +), allowed: 0...0)
     }
 }
@@ -73,7 +73,7 @@ package struct Measurement {
 
     /// All figures and errors in one line.
     var line: String {
-        let parts: [String] = figures.map { "\($0.name) \($0.unit.text($0.value))" }
+        let parts = figures.map { "\($0.name) \($0.unit.text($0.value))" }
         return (parts + (errors.isEmpty ? [] : ["errors: \(Text.errors(errors))"])).joined(separator: ", ")
     }
 }
@@ -112,7 +112,7 @@ extension [Figure] {
     /// The median of one figure's rounds, as text. For counts it is the sum, because a median would hide single lost writes.
     var summary: String? {
         guard let unit = first?.unit else { return nil }
-        let values: [Double] = map(\.value)
+        let values = map(\.value)
         return unit.text(unit == .count ? values.reduce(0, +) : values.median)
     }
 }

@@ -57,7 +57,7 @@ package struct FindingReport: Encodable {
     /// Returns this report with `other` appended, whose scenarios are renamed to `part/scenario`. The notes of `other` may not hold for the
     /// remaining parts, so they are replaced by its command line.
     package func appending(_ other: FindingReport, as part: String, command: String) -> FindingReport {
-        var whole: FindingReport = self
+        var whole = self
         for var section in other.sections {
             section.scenario = "\(part)/\(section.scenario)"
             section.title += " (\(part))"
@@ -78,7 +78,7 @@ package struct FindingReport: Encodable {
 
     /// Returns the report so far, marked as incomplete.
     package func unfinished(because reason: String) -> FindingReport {
-        var report: FindingReport = self
+        var report = self
         report.breakdown = reason
         return report
     }
@@ -92,7 +92,7 @@ package struct FindingReport: Encodable {
     }
 
     package var text: String {
-        let tables: [String] = filled.map { "\($0.title)\n" + Text.table(table($0, $1, showsErrors: true)) }
+        let tables = filled.map { "\($0.title)\n" + Text.table(table($0, $1, showsErrors: true)) }
         let head = [heading, chart?.lines ?? [], origin].filter { !$0.isEmpty }.map { $0.joined(separator: "\n") + "\n" }
         return (head + tables + (notes.isEmpty ? [] : ["Notes\n" + notes.map { "- \($0)\n" }.joined()])).joined(separator: "\n")
     }
@@ -102,8 +102,8 @@ package struct FindingReport: Encodable {
     package var html: String {
         let tables: [String] = filled.map { section, rows in
             // The errors go into a list. As a column, they would make the table wider than the window.
-            let errors: [String] = rows.filter { !$0.errors.isEmpty }.map { "Errors of \(Self.name($0[0])): \(Text.errors($0.errors))" }
-            let parts: [String] = [HTML.table(table(section, rows, showsErrors: false))] + (errors.isEmpty ? [] : [HTML.list(errors)])
+            let errors = rows.filter { !$0.errors.isEmpty }.map { "Errors of \(Self.name($0[0])): \(Text.errors($0.errors))" }
+            let parts = [HTML.table(table(section, rows, showsErrors: false))] + (errors.isEmpty ? [] : [HTML.list(errors)])
             return HTML.section(section.title, note: section.note, parts + plots(rows, of: section))
         }
         let parts = [heading.isEmpty ? nil : HTML.list(heading), chart?.html, origin.isEmpty ? nil : HTML.list(origin)].compactMap(\.self)

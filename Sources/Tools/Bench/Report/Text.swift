@@ -62,7 +62,7 @@ package enum Text {
     /// The first row contains the headings. All columns but the first are right-aligned.
     static func markdownTable(_ rows: [[String]]) -> String {
         guard let head = rows.first else { return "" }
-        let rule: [String] = head.indices.map { $0 == 0 ? "---" : "---:" }
+        let rule = head.indices.map { $0 == 0 ? "---" : "---:" }
         return ([head, rule] + rows.dropFirst()).map { "| " + $0.joined(separator: " | ") + " |" }.joined(separator: "\n")
     }
 

@@ -73,7 +73,7 @@ package struct ClusterBenchmark: ParsableArguments {
         }
         try require(!scenarios.contains(.machines) || sizes.allSatisfy { $0.isMultiple(of: 3) }, "sizes: a multiple of 3 nodes")
         let sections = scenarios.map { FindingReport.Section("\($0)", $0.plan.title, note: "", variantTitle: $0.plan.unit) }
-        let notes: [String] = testbed.notes + [BlockDevice.note(for: testbed.directory)]
+        let notes = testbed.notes + [BlockDevice.note(for: testbed.directory)]
         var report = FindingReport(title: "A cluster", subtitle: Testbed.subtitle(rounds: rounds), sections: sections, notes: notes)
         for round in 1...rounds {
             for scenario in scenarios {

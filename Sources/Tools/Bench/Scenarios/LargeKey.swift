@@ -28,19 +28,19 @@ struct LargeKey {
 
     /// A step that sends one command. In `line`, `one` and `other` stand for the keys.
     private static func send(_ line: String, _ expected: Int? = nil, then arguments: [String] = []) -> Step {
-        let words: [String] = line.split(separator: " ").map { $0 == "one" || $0 == "other" ? "a:\($0)" : String($0) }
-        let name: String = words.filter { $0.allSatisfy(\.isUppercase) }.joined(separator: " ")
+        let words = line.split(separator: " ").map { $0 == "one" || $0 == "other" ? "a:\($0)" : String($0) }
+        let name = words.filter { $0.allSatisfy(\.isUppercase) }.joined(separator: " ")
         return Step(name: name, action: .send(words + arguments, expected: expected))
     }
 
     static func all(count: Int) -> [LargeKey] {
-        let half: Int = count / 2
-        let quarter: Int = count / 4
+        let half = count / 2
+        let quarter = count / 4
         let copies: [Step] = [
             Step(name: "DUMP", action: .dump), Step(name: "RESTORE", action: .restore), send("COPY one other REPLACE", 1),
         ]
-        let firstHalf: [String] = (0..<half).map(element)
-        let firstQuarter: [String] = Array(firstHalf[..<quarter])
+        let firstHalf = (0..<half).map(element)
+        let firstQuarter = Array(firstHalf[..<quarter])
         let list: [Step] = [
             fill("RPUSH") { [["RPUSH", "a:one"] + $0.map(element)] }, send("LRANGE one 0 -1", count), send("LPOS one absent"),
             send("LINDEX one \(half)"), send("LSET one \(half) \(element(half))"),
@@ -71,7 +71,7 @@ struct LargeKey {
             },
             send("GEOSEARCHSTORE other one FROMLONLAT 0 0 BYRADIUS 5000 km COUNT \(quarter) ANY", quarter),
         ]
-        let hash: [Step] = [fill("HSET") { [["HSET", "a:one"] + $0.flatMap { [element($0), "value"] }] }, send("HGETALL one", 2 * count)]
+        let hash = [fill("HSET") { [["HSET", "a:one"] + $0.flatMap { [element($0), "value"] }] }, send("HGETALL one", 2 * count)]
         let hashOperations: [Step] = [
             send("HGETEX one EX 9000 FIELDS \(quarter)", quarter, then: firstQuarter),
             send("HGETDEL one FIELDS \(quarter)", quarter, then: firstQuarter),
@@ -86,7 +86,7 @@ struct LargeKey {
             send("XRANGE one - + COUNT \(half)", half),
             send("XGROUP CREATE one g 0"), send("XREADGROUP GROUP g c COUNT \(quarter) STREAMS one >", 1), send("XPENDING one g", 4),
         ]
-        let firstIDs: [String] = (0..<quarter / 2).map { "\($0 + 1)" }
+        let firstIDs = (0..<quarter / 2).map { "\($0 + 1)" }
         let streamOperations: [Step] = [
             send("XREADGROUP GROUP g c STREAMS one 0", 1), send("XCLAIM one g c 0", firstIDs.count, then: firstIDs),
             send("XACK one g", firstIDs.count, then: firstIDs), send("XGROUP DELCONSUMER one g c", quarter - firstIDs.count),

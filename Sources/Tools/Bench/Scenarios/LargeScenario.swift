@@ -12,11 +12,11 @@ struct LargeScenario {
 
     /// Each type gets a new cluster.
     func run(types: [LargeKey.Kind]) throws {
-        var driver: DecreeDriver = driver
+        var driver = driver
         // The request timeout would otherwise cut a long read short.
         driver.settings = "request-timeout: 300s\n"
         for key in LargeKey.all(count: count) where types.contains(key.type) {
-            let cluster: Cluster = try testbed.start(driver)
+            let cluster = try testbed.start(driver)
             defer { cluster.kill(cluster.nodes) }
             try cluster.wait("the preferred leader") { driver.leader() == 0 }
             let server = try Server(driver.endpoints[0], timeout: 900)
@@ -37,7 +37,7 @@ struct LargeScenario {
                         dump = try server.ask(["DUMP", "a:one"]) ?? []
                         return dump.count
                     case .restore:
-                        let words: [[UInt8]] = ["RESTORE", "a:other", "0"].map { Array($0.utf8) } + [dump, Array("REPLACE".utf8)]
+                        let words = ["RESTORE", "a:other", "0"].map { Array($0.utf8) } + [dump, Array("REPLACE".utf8)]
                         return try server.skim([Reply.strings(words).bytes(as: .resp2)]).bytes
                     }
                 }
@@ -49,19 +49,19 @@ struct LargeScenario {
     /// `command` returns the length of its reply.
     private func measure(_ cluster: Cluster, _ command: () throws -> Int) throws -> Measurement {
         for node in cluster.nodes { try cluster.waitUntilCurrent(node) }
-        var other: LoadSettings = driver.load(try KeySpace(count: 100, prefixes: KeySpace.prefixes("ax")), at: 0)
+        var other = driver.load(try KeySpace(count: 100, prefixes: KeySpace.prefixes("ax")), at: 0)
         // With so many connections a write does not wait for the one before it.
         other.clients = 64
         other.rate = 100
         other.timeout = 60
-        let rounds: UInt64 = driver.rounds(of: "shard1")
+        let rounds = driver.rounds(of: "shard1")
         Usage.resetPeakMemory(of: cluster.processes.values.map(\.identifier))
         var seconds: Double = 0
-        var bytes: Int = 0
+        var bytes = 0
         let result: LoadResult = try other.run { control in
             try cluster.wait("the other client") { control.completedCount > 0 }
             seconds = try Clock.time { bytes = try command() }
-            let completed: Int = control.completedCount
+            let completed = control.completedCount
             try cluster.wait("the other client") { control.completedCount > completed }
         }.result
         let figures: [Figure] = [

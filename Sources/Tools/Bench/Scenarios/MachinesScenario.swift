@@ -28,9 +28,9 @@ struct MachinesScenario {
     static func rowName(_ load: String, isBaseline: Bool) -> String { "\(load), \(isBaseline ? "three nodes" : "all nodes")" }
 
     func run(nodes count: Int) throws {
-        let share: Double? = share(ofEach: count)
-        let three: Cluster = try filledCluster(nodes: 3, port: driver.port, share: share)
-        let all: Cluster = try filledCluster(nodes: count, port: driver.port + Self.portsOfThreeNodes, share: share)
+        let share = share(ofEach: count)
+        let three = try filledCluster(nodes: 3, port: driver.port, share: share)
+        let all = try filledCluster(nodes: count, port: driver.port + Self.portsOfThreeNodes, share: share)
         for load in Self.loads {
             // The clusters take turns, so that a change in this machine's speed is not mistaken for a gain.
             let turns = try (0..<Self.runCount).map { (try measure(load, on: three, run: $0), try measure(load, on: all, run: $0)) }
@@ -40,7 +40,7 @@ struct MachinesScenario {
                 share == nil
                 ? Figure("estimated gain", baseline.microseconds / result.microseconds, .ratio)
                 : Figure(Self.gain, result.rate / baseline.rate, .ratio)
-            let figures: [Figure] = result.figures(share: share) + (gain.value.isFinite ? [gain] : [])
+            let figures = result.figures(share: share) + (gain.value.isFinite ? [gain] : [])
             record(Self.rowName(load.name, isBaseline: false), Measurement(figures, errors: result.errors))
         }
     }
@@ -88,11 +88,11 @@ struct MachinesScenario {
 
     /// Each node has its own load generator, whose clients use the keys of all shards.
     private func measure(_ load: Load, on cluster: Cluster, run: Int) throws -> Run {
-        let keys: KeySpace = try keySpace(of: cluster)
-        let ids: [Int32] = cluster.processes.values.map(\.identifier)
-        let before: [Double] = ids.map { Usage([$0]).cpu }
+        let keys = try keySpace(of: cluster)
+        let ids = cluster.processes.values.map(\.identifier)
+        let before = ids.map { Usage([$0]).cpu }
         let generators: [Background<LoadOutcome>] = cluster.nodes.map { node in
-            var settings: LoadSettings = cluster.driver.load(keys, at: node)
+            var settings = cluster.driver.load(keys, at: node)
             settings.mix = load.mix
             settings.clients = Self.clientsPerNode
             settings.pipeline = load.pipeline
@@ -104,10 +104,10 @@ struct MachinesScenario {
             settings.seed = UInt64(run * ids.count + node + 1)
             return settings.start()
         }
-        let outcomes: [LoadOutcome] = try generators.map { try $0.result() }
-        let busiest: Double = zip(ids, before).map { Usage([$0]).cpu - $1 }.max() ?? 0
-        let completed: Int = outcomes.map(\.completed).reduce(0, +)
-        let errors: [String: Int] = outcomes.reduce([:]) { $0.merging($1.result.errors, uniquingKeysWith: +) }
+        let outcomes = try generators.map { try $0.result() }
+        let busiest = zip(ids, before).map { Usage([$0]).cpu - $1 }.max() ?? 0
+        let completed = outcomes.map(\.completed).reduce(0, +)
+        let errors = outcomes.reduce([:]) { $0.merging($1.result.errors, uniquingKeysWith: +) }
         guard completed > 0, !cluster.hasEndedNode else {
             throw BenchFailure("\(load.name) on \(ids.count) nodes has no success, or a node has ended (\(Text.errors(errors)))")
         }
@@ -131,7 +131,7 @@ private struct Run {
 
 extension Run {
     init(medianOf runs: [Run]) {
-        let errors: [String: Int] = runs.reduce([:]) { $0.merging($1.errors, uniquingKeysWith: +) }
+        let errors = runs.reduce([:]) { $0.merging($1.errors, uniquingKeysWith: +) }
         self.init(rate: runs.map(\.rate).median, microseconds: runs.map(\.microseconds).median, errors: errors)
     }
 }

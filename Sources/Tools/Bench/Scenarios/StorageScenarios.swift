@@ -37,7 +37,7 @@ struct StorageScenarios {
         load.clients = 2
         load.pipeline = 128
         probe.clients = 1
-        let countsBefore: BlockDevice.Counts? = cluster.device?.countsAfterSync()
+        let countsBefore = cluster.device?.countsAfterSync()
         var full: LoadOutcome?
         let probed = try probe.run { _ in
             full = try load.run { control in
@@ -63,7 +63,7 @@ struct StorageScenarios {
         let start = Clock.now()
         var totals: [Double] = []
         for name in ["first", "second", "last"] {
-            var row: Measurement = try phase(cluster) { $0 >= count / 3 }
+            var row = try phase(cluster) { $0 >= count / 3 }
             totals.append(row.figures.prefix(5).map(\.value).reduce(0, +))
             if name == "last" {
                 // In the first half minute, the files may still be growing to their steady size.

@@ -18,8 +18,8 @@ package struct BlockDevice {
         /// Returns the I/O per operation, for the `operations` that ran since `earlier`.
         package func figures(since earlier: Counts, operations: Int) -> [Figure] {
             let count = Double(max(1, operations))
-            let flushed: Double? = flushes.flatMap { later in earlier.flushes.map { later - $0 } }
-            let costs: [Double?] = [writtenBytes - earlier.writtenBytes, reads - earlier.reads, writes - earlier.writes, flushed]
+            let flushed = flushes.flatMap { later in earlier.flushes.map { later - $0 } }
+            let costs = [writtenBytes - earlier.writtenBytes, reads - earlier.reads, writes - earlier.writes, flushed]
             return zip(BlockDevice.figureNames, zip(costs, [Figure.Unit.bytes, .average, .average, .average])).compactMap { name, cost in
                 cost.0.map { Figure(name, $0 / count, cost.1) }
             }
@@ -41,8 +41,8 @@ package struct BlockDevice {
         guard stat(directory, &status) == 0 else { return nil }
         // These are glibc's macros `major` and `minor`, which Swift does not import.
         let number = UInt64(status.st_dev)
-        let major: UInt64 = (number >> 8 & 0xfff) | (number >> 32 & 0xffff_f000)
-        let minor: UInt64 = (number & 0xff) | (number >> 12 & 0xffff_ff00)
+        let major = (number >> 8 & 0xfff) | (number >> 32 & 0xffff_f000)
+        let minor = (number & 0xff) | (number >> 12 & 0xffff_ff00)
         self.init(folder: "/sys/dev/block/\(major):\(minor)")
     }
 
@@ -71,10 +71,10 @@ package struct BlockDevice {
 
     /// The kernel's Documentation/block/stat.rst has the order of the fields.
     package func read() -> Counts? {
-        let fields: [Double] = text(ofFile: "\(folder)/stat").split(whereSeparator: \.isWhitespace).compactMap { Double($0) }
+        let fields = text(ofFile: "\(folder)/stat").split(whereSeparator: \.isWhitespace).compactMap { Double($0) }
         guard fields.count > 6 else { return nil }
         // Only a device with its own queue of requests counts flushes, and only since Linux 5.5. A partition or a mapped device shows 0.
-        let countsFlushes: Bool = fields.count > 15 && access("\(folder)/mq", F_OK) == 0
+        let countsFlushes = fields.count > 15 && access("\(folder)/mq", F_OK) == 0
         return Counts(
             reads: fields[0], writes: fields[4], writtenBytes: fields[6] * Self.sectorBytes, flushes: countsFlushes ? fields[15] : nil)
     }

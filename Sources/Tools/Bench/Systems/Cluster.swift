@@ -60,7 +60,7 @@ final class Cluster {
         guard (try? Server(driver.endpoints[node], timeout: 1)) == nil else {
             throw BenchFailure("\(driver.endpoints[node]) answers while \(driver.name) is down: run no daemon and no container there")
         }
-        let words: [String] = Self.guardian + (memoryGroups?[node].launcher ?? []) + driver.command(node, directory)
+        let words = Self.guardian + (memoryGroups?[node].launcher ?? []) + driver.command(node, directory)
         _ = try launch { [servers, log = log(node)] in try servers.start(node, words, log: log) }
     }
 
@@ -231,7 +231,7 @@ final class Cluster {
     func waitForDeferredWrites() {
         Clock.sleep(driver.writeDeferralSeconds)
         _ = Deadline(60).wait {
-            let before: Double = usage.dirtiedBytes
+            let before = usage.dirtiedBytes
             Clock.sleep(0.5)
             return usage.dirtiedBytes == before
         }
@@ -239,14 +239,14 @@ final class Cluster {
 
     /// Runs a load, and returns its figures together with the servers' resource use.
     func measure(_ load: () throws -> LoadOutcome) rethrows -> Measurement {
-        let countsBefore: BlockDevice.Counts? = device?.countsAfterSync()
+        let countsBefore = device?.countsAfterSync()
         let before = usage
-        let syncsBefore: DiskSupervisor.Totals? = disk?.totals
+        let syncsBefore = disk?.totals
         let outcome = try load()
         let after = usage
         let result = outcome.result
         let count = Double(max(1, outcome.completed))
-        var costs: [Figure] = [Figure("CPU per operation", (after.cpu - before.cpu) / count, .microseconds)]
+        var costs = [Figure("CPU per operation", (after.cpu - before.cpu) / count, .microseconds)]
         costs += deviceCosts(since: countsBefore, operations: outcome.completed)
         costs += [
             Figure("memory", after.peakMemory, .bytes), Figure("load generator's CPU", result.generator.cpuPerOperation, .microseconds),

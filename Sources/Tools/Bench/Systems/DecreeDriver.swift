@@ -62,7 +62,7 @@ struct DecreeDriver: SystemDriver {
 
     /// Returns a driver with one shard for each of `prefixes(ofShards:)`. For a `count` of 1, the shards are unchanged.
     func sharded(count: Int, _ fields: (_ shard: Int) -> String) -> DecreeDriver {
-        var driver: DecreeDriver = self
+        var driver = self
         if count > 1 { driver.shards = Self.prefixes(ofShards: count).enumerated().map { "keys: \"\($1.text)*\", \(fields($0))" } }
         return driver
     }

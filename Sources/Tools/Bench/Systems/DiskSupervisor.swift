@@ -36,7 +36,7 @@ package final class DiskSupervisor {
         let poller = Mutex(try Poller())
         let shared = try Shared(directories: directories)
         let launcher = Launcher()
-        let listener: Int32 = try launcher.run { intercept_calls(!directories.isEmpty) }
+        let listener = try launcher.run { intercept_calls(!directories.isEmpty) }
         guard listener >= 0 else {
             throw BenchFailure(
                 "can't \(directories.isEmpty ? "delay syncs" : "cut the power"): seccomp: \(String(cString: strerror(-listener))). "
@@ -76,7 +76,7 @@ package final class DiskSupervisor {
         // All syncs wait equally long, so the first is due first. Each thread of a server has at most one here.
         var waiting: Deque<(call: file_call, since: UInt64)> = []
         while !control.isStopping {
-            let now: UInt64 = Clock.now()
+            let now = Clock.now()
             let heldFrom = shared.heldFrom.load(ordering: .relaxed)
             while let sync = waiting.first, sync.since <= heldFrom, sync.since + delay <= now {
                 waiting.removeFirst()

@@ -14,8 +14,8 @@ struct Machine {
     func description(_ drivers: [any SystemDriver]) throws -> String {
         try FileManager.default.createDirectory(atPath: testbed.directory, withIntermediateDirectories: true)
         let system = ProcessInfo.processInfo
-        let model: String = text(ofFile: "/proc/cpuinfo").firstMatch(of: /model name\s*: (.+)/).map { " (\($0.1))" } ?? ""
-        let kernel: OperatingSystemVersion = system.operatingSystemVersion
+        let model = text(ofFile: "/proc/cpuinfo").firstMatch(of: /model name\s*: (.+)/).map { " (\($0.1))" } ?? ""
+        let kernel = system.operatingSystemVersion
         let programs = try drivers.map { driver in try driver.product.map { "\($0) \(try version(of: driver.program))" } ?? driver.name }
         return "\(Text.list(programs.distinct)) on one machine: \(system.activeProcessorCount) cores\(model), "
             + "\(Text.bytes(Double(system.physicalMemory))) of memory, Linux \(kernel.majorVersion).\(kernel.minorVersion), "
@@ -31,7 +31,7 @@ struct Machine {
 
     private func version(of program: String) throws -> String {
         try FileManager.default.createDirectory(atPath: testbed.directory, withIntermediateDirectories: true)
-        let path: String = testbed.directory + "/version"
+        let path = testbed.directory + "/version"
         defer { unlink(path) }
         let process = try ChildProcess([program, "--version"], standardError: path)
         defer { process.killAndWait() }
@@ -41,8 +41,8 @@ struct Machine {
 
     /// The median time to overwrite and sync one page.
     private func syncSeconds() throws(BenchFailure) -> Double {
-        let path: String = testbed.directory + "/sync"
-        let file: Int32 = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        let path = testbed.directory + "/sync"
+        let file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw BenchFailure("can't write \(path): \(Socket.lastError)") }
         defer {
             close(file)
@@ -51,7 +51,7 @@ struct Machine {
         let page: [UInt8] = Array(repeating: 1, count: 4096)
         var times: [Double] = []
         for _ in 0..<101 {
-            let start: UInt64 = Clock.now()
+            let start = Clock.now()
             guard pwrite(file, page, page.count, 0) == page.count, fdatasync(file) == 0 else {
                 throw BenchFailure("can't sync \(path): \(Socket.lastError)")
             }

@@ -46,7 +46,7 @@ struct RedisDriver: SystemDriver {
                 "A write counts once the primary and one of two replicas have synced it (appendfsync always, WAIT 1, WAITAOF 1 1)."
             case .kvrocks: "A write counts once the primary and one of two replicas have synced it (synced write-ahead log, WAIT 1)."
             }
-        let reads: String = " There is no consensus: the primary answers reads alone, and can show a write that no replica has yet."
+        let reads = " There is no consensus: the primary answers reads alone, and can show a write that no replica has yet."
         return copies + (isAlone ? "" : reads) + (isValkeyInDisguise ? " On this machine, redis-server is a link to Valkey." : "")
     }
 
@@ -54,7 +54,7 @@ struct RedisDriver: SystemDriver {
         let restart: String =
             "There is no failover: the benchmark restarts a killed primary at once, from its own files. "
             + "The loss of its disk is not measured."
-        let outage: String = " Writes then wait until a replica has reconnected and caught up."
+        let outage = " Writes then wait until a replica has reconnected and caught up."
         switch kind {
         case .redis: return restart
         case .redisWithReplicas, .valkey: return restart + outage + " A replica copies all data again if it or the primary was killed."
@@ -76,7 +76,7 @@ struct RedisDriver: SystemDriver {
     }
 
     func command(_ node: Int, _ directory: String) -> [String] {
-        let common: [String] = [program, "--port", "\(port + node)", "--bind", "127.0.0.1", "--dir", "\(directory)/data\(node + 1)"]
+        let common = [program, "--port", "\(port + node)", "--bind", "127.0.0.1", "--dir", "\(directory)/data\(node + 1)"]
         guard kind == .kvrocks else {
             return common + ["--appendonly", "yes", "--appendfsync", "always", "--save", "", "--repl-diskless-sync-delay", "0"]
                 + (node > 0 ? ["--replicaof", "127.0.0.1", "\(port)"] : [])

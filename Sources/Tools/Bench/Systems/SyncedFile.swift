@@ -31,7 +31,7 @@ final class SyncedFile {
 
     /// Nil if the file is gone.
     init?(_ path: String) throws(BenchFailure) {
-        let opened: Int32 = open(path, O_RDONLY | O_CLOEXEC)
+        let opened = open(path, O_RDONLY | O_CLOEXEC)
         if opened < 0, errno == ENOENT { return nil }
         guard opened >= 0 else { throw BenchFailure("can't cut the power: \(path): \(Socket.lastError)") }
         descriptor = opened
@@ -55,7 +55,7 @@ final class SyncedFile {
     /// Saves the synced bytes of a range that is about to change.
     func keep(from start: Int, count: Int) {
         guard start < syncedSize, count > 0 else { return }
-        let last: Int = start + min(count, syncedSize - start) - 1
+        let last = start + min(count, syncedSize - start) - 1
         for block in start / Self.blockBytes...last / Self.blockBytes where overwritten[block] == nil {
             overwritten[block] = read(at: block * Self.blockBytes, count: Self.blockBytes)
         }
@@ -72,7 +72,7 @@ final class SyncedFile {
             return
         }
         try check(isDeleted || linkat(AT_FDCWD, link, AT_FDCWD, path, AT_SYMLINK_FOLLOW) == 0)
-        let target: Int32 = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, status.st_mode & 0o777)
+        let target = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, status.st_mode & 0o777)
         try check(target >= 0)
         defer { close(target) }
         func write(_ bytes: [UInt8], at offset: Int) throws { try check(pwrite(target, bytes, bytes.count, offset) == bytes.count) }

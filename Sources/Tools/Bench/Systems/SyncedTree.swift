@@ -55,7 +55,7 @@ struct SyncedTree {
 
     private mutating func keepEntries(of directory: SyncedFile) throws {
         guard !directory.isDeleted else { return }
-        let names: [String] = try FileManager.default.contentsOfDirectory(atPath: directory.link + "/.")
+        let names = try FileManager.default.contentsOfDirectory(atPath: directory.link + "/.")
         for name in names { _ = try keepEntry(name, of: directory) }
         directory.entries = directory.entries.filter { names.contains($0.key) }
         // A deleted file lives on only while a durable entry names it.
@@ -84,7 +84,7 @@ struct SyncedTree {
     /// The path of an open file. Nil if its process has ended.
     private static func target(of link: String) -> String? {
         var bytes = [UInt8](repeating: 0, count: Int(PATH_MAX))
-        let count: Int = readlink(link, &bytes, bytes.count)
+        let count = readlink(link, &bytes, bytes.count)
         return count > 0 ? String(decoding: bytes[..<count], as: UTF8.self) : nil
     }
 }

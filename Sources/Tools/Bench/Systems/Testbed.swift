@@ -40,14 +40,14 @@ package struct Testbed {
             Self.remove(path)
             interruptions.release()
         }
-        var inFolder: Testbed = self
+        var inFolder = self
         inFolder.directory = path
         return try benchmark(inFolder)
     }
 
     /// A copy that uses a subfolder, as a second cluster of the same system needs.
     func inSubfolder(_ name: String) -> Testbed {
-        var testbed: Testbed = self
+        var testbed = self
         testbed.directory += "/\(name)"
         return testbed
     }

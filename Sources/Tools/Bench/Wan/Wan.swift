@@ -59,9 +59,9 @@ package struct Wan: ParsableArguments {
     /// to all replicas that answer reads), and from those to the client's node.
     package func bound(_ kind: Kind, client: Int, leader: Int, reads: Reads = .lease) -> Double {
         guard kind == .write else { return kind == .read && reads == .lease ? roundTrip(client, leader) : 0 }
-        let toLeader: Double = roundTrip(client, leader)
+        let toLeader = roundTrip(client, leader)
         let byFollower: [Double] = (0..<3).filter { $0 != leader }.map { follower in
-            let onward: Double = roundTrip(leader, follower)
+            let onward = roundTrip(leader, follower)
             return (toLeader + onward + min(roundTrip(follower, client), onward + toLeader)) / 2
         }
         return (reads == .lease ? byFollower.min() : byFollower.max()) ?? 0
@@ -75,11 +75,11 @@ package struct Wan: ParsableArguments {
         try require((0...100).contains(mix), "mix: 0 to 100 % of reads")
         try require(mixRate > 0 && mixRate <= 10_000, "mix-rate: above 0, up to 10000")
         try require((1...1_000_000).contains(keys), "keys: 1 to 1000000")
-        let pages: GeneratedDocs? = try docs.map { try GeneratedDocs(root: $0) }
+        let pages = try docs.map { try GeneratedDocs(root: $0) }
         var driver = DecreeDriver(program: testbed.program, port: port, roundTrips: rtt)
         let relay = try Relay.start(driver.relayLinks, jitter: UInt64(jitter * 1e6), loss: loss / 100, seed: seed)
-        var report: FindingReport = emptyReport(notes: testbed.notes)
-        var elections: Int = 0
+        var report = emptyReport(notes: testbed.notes)
+        var elections = 0
         for reads in Reads.allCases {
             driver.settings = "reads: \(reads)\n"
             elections += try measure(reads, driver, on: testbed, into: &report)
@@ -93,12 +93,12 @@ package struct Wan: ParsableArguments {
 
     /// Runs the loads on a new cluster. Returns the number of elections during them.
     private func measure(_ reads: Reads, _ driver: DecreeDriver, on testbed: Testbed, into report: inout FindingReport) throws -> Int {
-        let cluster: Cluster = try testbed.start(driver)
+        let cluster = try testbed.start(driver)
         defer { cluster.kill(cluster.nodes) }
         try cluster.wait("the preferred leaders", seconds: 60) { driver.leader(of: "shard1") == 0 && driver.leader(of: "shard2") == 1 }
         testbed.say("three datacenters serve with reads: \(reads); shards are led by dc1 and dc2")
-        let rounds: UInt64 = driver.rounds()
-        let spaces: [KeySpace] = try ["a", "b"].map { try KeySpace(count: keys, prefixes: [.init($0)]) }
+        let rounds = driver.rounds()
+        let spaces = try ["a", "b"].map { try KeySpace(count: keys, prefixes: [.init($0)]) }
         for (shard, space) in spaces.enumerated() { try driver.load(space, at: shard).filling().runFill(say: testbed.say) }
         switch reads {
         case .lease: try measureEachKind(spaces, driver, on: testbed, into: &report)
@@ -115,10 +115,10 @@ package struct Wan: ParsableArguments {
         throws
     {
         func forwardedCount(_ node: Int) -> Int? { driver.status(node)?.shards.first?.forwardedReadCount }
-        let before: [Int?] = (0..<3).map(forwardedCount)
+        let before = (0..<3).map(forwardedCount)
         // There is no warm-up, since the nodes would count its reads too.
         let loads: [Background<LoadOutcome>] = try (0..<3).map { client in
-            var load: LoadSettings = driver.load(keys, at: client)
+            var load = driver.load(keys, at: client)
             load.mix = try Mix(Text.short(mix))
             load.rate = mixRate
             // An operation must not have to wait for a free connection.
@@ -128,13 +128,13 @@ package struct Wan: ParsableArguments {
             return load.start()
         }
         for (client, outcome) in try loads.map({ try $0.result() }).enumerated() {
-            let result: LoadResult = outcome.result
+            let result = outcome.result
             // The node also counts the reads that were answered after the end.
-            let readCount: Int = outcome.completed - (result.operations.first { $0.name == OperationKind.write.name }?.count ?? 0)
+            let readCount = outcome.completed - (result.operations.first { $0.name == OperationKind.write.name }?.count ?? 0)
             for kind in [Kind.read, .write] {
-                let operation: LoadResult.Operation? = result.operations.first { $0.name == "\(kind)" }
-                let bound: Double = bound(kind, client: client, leader: 0, reads: reads)
-                var figures: [Figure] = operation.map { Self.figures($0.latency, count: $0.count, bound: bound) } ?? []
+                let operation = result.operations.first { $0.name == "\(kind)" }
+                let bound = bound(kind, client: client, leader: 0, reads: reads)
+                var figures = operation.map { Self.figures($0.latency, count: $0.count, bound: bound) } ?? []
                 if kind == .read, operation != nil, readCount > 0, let first = before[client], let last = forwardedCount(client) {
                     figures.append(Figure(WanFigures.forwarded, min(100, 100 * Double(last - first) / Double(readCount)), .percent))
                 }
@@ -174,7 +174,7 @@ package struct Wan: ParsableArguments {
     }
 
     private static func figures(_ latency: LoadResult.Latency, count: Int, bound milliseconds: Double) -> [Figure] {
-        let bound: Double = 1000 * milliseconds
+        let bound = 1000 * milliseconds
         let figures: [Figure] = [
             Figure("bound", bound, .microseconds), Figure("p50", latency.p50, .microseconds), Figure("p99", latency.p99, .microseconds),
             Figure("operations", count),
@@ -183,7 +183,7 @@ package struct Wan: ParsableArguments {
     }
 
     private func emptyReport(notes: [String]) -> FindingReport {
-        let mixed: String = "\(Text.short(mix)) % reads over \(Text.number(keys)) keys of shard1, from all datacenters at once"
+        let mixed = "\(Text.short(mix)) % reads over \(Text.number(keys)) keys of shard1, from all datacenters at once"
         return FindingReport(
             title: "Three datacenters",
             subtitle: "Round trips of \(rtt.map { Text.number($0) }.joined(separator: "/")) ms, jitter of up to \(Text.number(jitter)) ms, "

@@ -32,14 +32,14 @@ package struct EtcdDialect {
 
     /// The request for everything from the lowest of the keys to the highest.
     static func range(over keys: [String], isLocal: Bool) -> String {
-        let bounds: [String] = [keys.min() ?? "", (keys.max() ?? "") + "\0"].map { Data($0.utf8).base64EncodedString() }
+        let bounds = [keys.min() ?? "", (keys.max() ?? "") + "\0"].map { Data($0.utf8).base64EncodedString() }
         return #"{"key":"\#(bounds[0])","range_end":"\#(bounds[1])","serializable":\#(isLocal)}"#
     }
 
     static func values(of keys: [String], in answer: [UInt8]) throws -> [[UInt8]?] {
         struct Pair: Decodable { let key, value: Data? }
         struct Answer: Decodable { let kvs: [Pair]? }
-        let pairs: [Pair] = try JSONDecoder().decode(Answer.self, from: Data(answer)).kvs ?? []
+        let pairs = try JSONDecoder().decode(Answer.self, from: Data(answer)).kvs ?? []
         let values = Dictionary(pairs.map { ($0.key, Array($0.value ?? Data())) }) { first, _ in first }
         return keys.map { values[Data($0.utf8)] }
     }

@@ -35,8 +35,8 @@ package struct RedisDialect {
     private func array(
         of count: Int, in bytes: UnsafeBufferPointer<UInt8>, from start: Int
     ) throws(MalformedReply) -> (reply: Response, end: Int)? {
-        var end: Int = start
-        var strings: Int = 0
+        var end = start
+        var strings = 0
         var lastIntegers: (Int?, Int?) = (nil, nil)
         for _ in 0..<count {
             let rest = UnsafeBufferPointer<UInt8>(rebasing: bytes[end...])

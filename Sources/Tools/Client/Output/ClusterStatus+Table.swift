@@ -14,22 +14,22 @@ extension ClusterStatus {
         let rows: [(name: String, status: ClusterStatus)] = shardNames.enumerated().map { ($1, row($0)) }
         if listsAll || rows.count <= Self.listedMax {
             for (shard, row) in rows {
-                let details: [String] = [row.readsLine(of: shard), row.size(of: shard)?.text].compactMap(\.self)
-                let head: [String] = [shard, "keys: \(row.keys(of: shard))", "level \(row.level(of: shard))"] + details + [""]
+                let details = [row.readsLine(of: shard), row.size(of: shard)?.text].compactMap(\.self)
+                let head = [shard, "keys: \(row.keys(of: shard))", "level \(row.level(of: shard))"] + details + [""]
                 table.append([head] + row.nodes.map { row.cell($0, shard) })
             }
         } else {
             let counts: [[String]] = nodes.indices.map { node in
-                let states: [String] = rows.map { $1.cell($1.nodes[node], $0)[0].replacing(/\s\d+ %/, with: "") }
+                let states = rows.map { $1.cell($1.nodes[node], $0)[0].replacing(/\s\d+ %/, with: "") }
                 return Dictionary(grouping: states, by: \.self).sorted { $0.key > $1.key }.map { "\($1.count) \($0)" } + [""]
             }
             table.append([["\(rows.count) shards", "--all lists them", ""]] + counts)
         }
         table.append([["peers"]] + nodes.map { $0.status?.peers.map(text) ?? [""] })
         let unreachable = nodes.compactMap { node in node.error.map { "\(node.datacenter) (\(node.name)) does not answer: \($0)" } }
-        let findings: [ClusterFinding] = ClusterDiagnosis(self).findingsBesideTable
-        let causes: [String] = findings.filter { $0.weight == .failure }.flatMap { [$0.text, $0.advice, ""] }
-        let sums: String? = totals.isEmpty ? nil : totals.joined(separator: "; ")
+        let findings = ClusterDiagnosis(self).findingsBesideTable
+        let causes = findings.filter { $0.weight == .failure }.flatMap { [$0.text, $0.advice, ""] }
+        let sums = totals.isEmpty ? nil : totals.joined(separator: "; ")
         let lines: [String] =
             [sums, mapLine, upgrade].compactMap(\.self) + findings.filter { $0.weight != .failure }.map { "\($0.text) \($0.advice)" }
         func joined(_ lines: [String]) -> String { lines.map { PrintableText.line($0) + "\n" }.joined() }

@@ -8,7 +8,7 @@ package struct PeriodicLine {
 
     package mutating func print(_ line: @autoclosure () -> String) {
         guard last.time.duration(to: .now) >= .seconds(2) else { return }
-        let next: String = line()
+        let next = line()
         if next != last.line { printNow(next) }
         last = (next, .now)
     }

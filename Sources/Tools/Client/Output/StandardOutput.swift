@@ -23,7 +23,7 @@ package enum StandardOutput {
 
     /// `lines` includes its line feeds, also the final one.
     package static func write(lines: String) {
-        let events: [String] = lines.split(separator: "\n").compactMap { LogLine.json(String($0)) }
+        let events = lines.split(separator: "\n").compactMap { LogLine.json(String($0)) }
         put(events.isEmpty ? PrintableText.lines(lines) : events.joined(separator: "\n") + "\n")
     }
 
@@ -38,12 +38,12 @@ package enum StandardOutput {
 
 /// Prints one line immediately, even if standard output is a pipe.
 package func printNow(_ text: String) {
-    let line: String = StandardOutput.prefix + text
+    let line = StandardOutput.prefix + text
     StandardOutput.put((LogLine.json(line) ?? PrintableText.line(line)) + "\n")
 }
 
 /// Prints one line to standard error.
 package func printWarning(_ line: String) {
-    let text: String = LogLine.json(line, isWarning: true) ?? "decree: \(PrintableText.line(line))"
+    let text = LogLine.json(line, isWarning: true) ?? "decree: \(PrintableText.line(line))"
     OutputFile.tryWrite(Array((text + "\n").utf8), to: STDERR_FILENO)
 }

@@ -39,7 +39,7 @@ package enum TimeText {
 
     /// Parses a time without applying its zone: `seconds` counts from 1970 as if the zone were UTC.
     private static func wallClock(_ text: String) -> (seconds: Int, milliseconds: UInt64, zone: String)? {
-        let text: String = text.trimmingCharacters(in: .whitespacesAndNewlines).uppercased()
+        let text = text.trimmingCharacters(in: .whitespacesAndNewlines).uppercased()
         let form: Regex<(Substring, Substring, Substring, Substring?, Substring?, Substring)> =
             /([0-9]{4}-[0-9]{2}-[0-9]{2})[T ]([0-9]{2}:[0-9]{2})(:[0-9]{2})?(?:[.,]([0-9]+))? ?([A-Z]*|[+-][0-9:]+)/
         // Only in the output of `date` may UTC be the name of a local zone.
@@ -53,7 +53,7 @@ package enum TimeText {
     /// Converts the output of `date`, whose word order depends on the locale. Like `date -d`, it ignores the weekday, since people edit the
     /// day and leave the weekday as it was.
     private static func isoForm(ofDateOutput text: String) -> String? {
-        var words: [Substring] = text.split { $0.isWhitespace || $0 == "," }
+        var words = text.split { $0.isWhitespace || $0 == "," }
         func take(_ form: Regex<Substring>) -> Substring? {
             words.firstIndex { $0.wholeMatch(of: form) != nil }.map { words.remove(at: $0) }
         }

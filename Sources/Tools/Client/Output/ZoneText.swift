@@ -8,12 +8,12 @@ enum ZoneText {
     /// Seconds east of UTC. `zone` is in upper case.
     static func offset(of zone: String, atWallClock seconds: Int) -> Int? {
         guard let match = zone.wholeMatch(of: /([+-])([0-9]{2}):?([0-9]{2})?/) else {
-            let local: Int? = zone.isEmpty ? nil : localOffset(named: zone, near: seconds)
+            let local = zone.isEmpty ? nil : localOffset(named: zone, near: seconds)
             guard ["", "Z", "UTC", "GMT"].contains(zone) else { return local }
             // With TZ=UTC-8, `date` and `date -u` both print UTC, eight hours apart.
             return local == nil || local == 0 ? 0 : nil
         }
-        let minutes: Int = (Int(match.2) ?? 0) * 60 + (Int(match.3 ?? "") ?? 0)
+        let minutes = (Int(match.2) ?? 0) * 60 + (Int(match.3 ?? "") ?? 0)
         return minutes * (match.1 == "-" ? -60 : 60)
     }
 
@@ -21,7 +21,7 @@ enum ZoneText {
     private static func localOffset(named zone: String, near seconds: Int) -> Int? {
         tzset()
         for var instant in [seconds - 86_400, seconds + 86_400] {
-            var local: tm = tm()
+            var local = tm()
             if localtime_r(&instant, &local) != nil, String(cString: local.tm_zone).uppercased() == zone { return local.tm_gmtoff }
         }
         return nil

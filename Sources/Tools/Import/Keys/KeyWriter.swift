@@ -69,7 +69,7 @@ package struct KeyWriter {
             if let watched {
                 for own in Dictionary(grouping: writes, by: { target.cluster.ordinal(owning: $0.key) }).values { _ = try watched.send(own) }
             } else {
-                let requests: [[Bytes]] = writes.flatMap { $0.requests.count > 1 ? Self.transaction($0.requests) : $0.requests }
+                let requests = writes.flatMap { $0.requests.count > 1 ? Self.transaction($0.requests) : $0.requests }
                 try Self.check(try target.retrying { _ in try target.attemptWithoutLeaving(requests, in: database) })
             }
         }
@@ -86,7 +86,7 @@ package struct KeyWriter {
     }
 
     private mutating func add(_ requests: [[Bytes]], for key: Key) throws {
-        let byteCount: Int = requests.reduce(0) { $0 + Self.cost(of: $1) }
+        let byteCount = requests.reduce(0) { $0 + Self.cost(of: $1) }
         if waitingBytes + byteCount > Self.sizeMax.bytes { try flush() }
         waiting.append(KeyWrite(key: key, requests: requests))
         waitingBytes += byteCount

@@ -21,7 +21,7 @@ struct WatchedWrites {
 
     /// Writes keys of one database and one shard. Returns the replies to the requests. Keys that have changed are skipped, and have none.
     func send(_ all: [KeyWrite]) throws -> [Reply] {
-        var writes: [KeyWrite] = all
+        var writes = all
         for _ in 0..<Self.abortsMax {
             if let replies = try target.retrying({ _ in try attempt(&writes) }) { return replies }
             // Split the batch: with many busy keys, a different one may change during each attempt.
@@ -34,15 +34,15 @@ struct WatchedWrites {
     private func attempt(_ writes: inout [KeyWrite]) throws -> [Reply]? {
         guard let first = writes.first?.key else { return [] }
         let database = Database(of: first)
-        let watch: [Bytes] = [Bytes(word: "WATCH")] + writes.map { Database.name(of: $0.key) }
+        let watch = [Bytes(word: "WATCH")] + writes.map { Database.name(of: $0.key) }
         try KeyWriter.check(try target.attempt([[Bytes(word: "UNWATCH")], watch], in: database))
-        let changed: Set<Key> = try changedKeys(writes.map(\.key))
+        let changed = try changedKeys(writes.map(\.key))
         writes.removeAll { changed.contains($0.key) }
         guard !writes.isEmpty else {
             _ = try target.attempt([[Bytes(word: "UNWATCH")]], in: database)
             return []
         }
-        let mark: [Bytes] = [Bytes(word: "DEL"), target.key(named: toolKeys.mark, inShardOf: first)]
+        let mark = [Bytes(word: "DEL"), target.key(named: toolKeys.mark, inShardOf: first)]
         let replies: [Reply] = try KeyWriter.check(
             try target.attempt(KeyWriter.transaction(writes.flatMap(\.requests) + [mark]), in: database))
         return replies.last.flatMap { $0.items.isEmpty ? nil : $0.items.dropLast() }

@@ -78,10 +78,10 @@ package enum DemoCluster {
     }
 
     private static func tour(_ layout: DemoLayout, distance: Int) -> String {
-        let clients: [String] = layout.cluster.nodes.map { "time redis-cli -p \($0.client.port) -r 20" }
-        let far: String = clients[clients.count - 1]
-        let isOn: Bool = layout.cluster.settings.reads == .everywhere
-        let file: String = layout.clusterFile
+        let clients = layout.cluster.nodes.map { "time redis-cli -p \($0.client.port) -r 20" }
+        let far = clients[clients.count - 1]
+        let isOn = layout.cluster.settings.reads == .everywhere
+        let file = layout.clusterFile
         let change: String =
             isOn
             ? "Let only the leader answer reads, and try again. Writes then wait for a majority only:"

@@ -24,7 +24,7 @@ struct DemoLayout {
         self.directory = directory
         let path = directory + "/cluster.yaml"
         let former: String? = if FileLookup.mayExist(path) { try ParsedFile(path: path).text } else { nil }
-        let text: String = Self.routed(former ?? Self.clusterText(port: port), isRelayed: isRelayed)
+        let text = Self.routed(former ?? Self.clusterText(port: port), isRelayed: isRelayed)
         cluster = try ParsedFile(text: text, name: path).cluster
         guard !isRelayed || relayedPorts.count == cluster.nodes.count else {
             throw ExitFailure.configuration("\(path) has nodes that the demo has not written: --distance needs another --data")

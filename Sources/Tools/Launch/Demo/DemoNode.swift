@@ -32,9 +32,9 @@ struct DemoNode {
         let log = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
         guard log >= 0 else { throw ExitFailure.inputOutput("can't write \(path): \(String(cString: strerror(errno)))") }
         close(log)
-        let words: [String] = [URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path] + arguments + ["--until-input-ends"]
+        let words = [URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path] + arguments + ["--until-input-ends"]
         do {
-            let process: ChildProcess = try servers.start(index, words, log: path, input: input.fileHandleForReading.fileDescriptor)
+            let process = try servers.start(index, words, log: path, input: input.fileHandleForReading.fileDescriptor)
             Thread.detachNewThread { reportEnd(of: process) }
         } catch {
             throw ExitFailure.inputOutput("can't start \(commandLine): \(error)")
@@ -62,8 +62,8 @@ extension [DemoNode] {
     /// Returns once every node answers, one has ended, or ten seconds have passed.
     func waitUntilServing() {
         _ = Deadline(10).wait(pollMilliseconds: 100) {
-            let addresses: [Address] = map(\.description.client)
-            let isReady: Bool = addresses.allSatisfy { (try? ClusterStatus.status(of: $0, NodeAccess(endpoint: $0.description))) != nil }
+            let addresses = map(\.description.client)
+            let isReady = addresses.allSatisfy { (try? ClusterStatus.status(of: $0, NodeAccess(endpoint: $0.description))) != nil }
             return isReady || !allSatisfy(\.isRunning)
         }
     }

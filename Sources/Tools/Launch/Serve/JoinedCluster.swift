@@ -39,7 +39,7 @@ package struct JoinedCluster {
         {
             return output("\(access.endpoint) has an older map than this node: going on with \(path)")
         }
-        let file: ParsedFile = try checked(text)
+        let file = try checked(text)
         if file.cluster.users == nil, try hasUsers(at: path) {
             return output("the cluster file of \(access.endpoint) has no users: going on with \(path)")
         }

@@ -20,13 +20,13 @@ package struct LocalNode {
 
     /// The address for commands on this machine. With TLS it is the one that the node's certificate names.
     package func endpoint() throws(ExitFailure) -> String {
-        let preview: NodePreview = try preview()
+        let preview = try preview()
         return Self.reaching(preview.cluster.encryption == nil ? preview.listeningAddress : preview.node.client).description
     }
 
     /// Pings the node, and returns the address at which it answered. An error that demands a login or TLS counts as an answer.
     package func ping() throws(ExitFailure) -> String {
-        let address: Address = Self.reaching(try preview().listeningAddress)
+        let address = Self.reaching(try preview().listeningAddress)
         do throws(QueryError) {
             _ = try NodeClient(address, NodeAccess(endpoint: address.description)).ask(["PING"], timeoutSeconds: Self.pingSeconds)
         } catch {
@@ -48,7 +48,7 @@ package struct LocalNode {
     }
 
     private static func reaching(_ address: Address) -> Address {
-        let loopback: [String: String] = ["0.0.0.0": "127.0.0.1", "::": "::1"]
+        let loopback = ["0.0.0.0": "127.0.0.1", "::": "::1"]
         return Address(host: loopback[address.host] ?? address.host, port: address.port)
     }
 }

@@ -28,9 +28,9 @@ package struct SingleNode {
     /// Writes or updates the cluster file. If the options are refused, nothing changes.
     package func prepare() throws(ExitFailure) {
         try checkIsWritable()
-        let isNew: Bool = !FileLookup.mayExist(path)
+        let isNew = !FileLookup.mayExist(path)
         if isNew { try create() } else { try update() }
-        let address: Address = try node.preview().node.client
+        let address = try node.preview().node.client
         printNow("\(node.name) starts on \(address). Its data and its cluster.yaml are in \(URL(fileURLWithPath: node.directory).path)")
         if isNew {
             printNow("This is a new, empty cluster. To rejoin an existing one instead, start with --join HOST:PORT and an empty --data.")
@@ -44,7 +44,7 @@ package struct SingleNode {
             throw .configuration(
                 "\(node.directory) has files, and no cluster.yaml: name its cluster file with --config, or an empty directory with --data")
         }
-        let file: ParsedFile = try SingleNodeFile.changed(try SingleNodeFile.first(of: node), by: settings, path: path)
+        let file = try SingleNodeFile.changed(try SingleNodeFile.first(of: node), by: settings, path: path)
         try checkLogin(file.cluster, at: file.cluster.nodes[0].client, followsOptions: true)
         try checkPorts(of: file.cluster.nodes[0])
         try OutputFile.makeDirectories(node.directory)
@@ -53,11 +53,11 @@ package struct SingleNode {
 
     private func update() throws(ExitFailure) {
         let former = try ParsedFile(path: path)
-        let preview: NodePreview = try node.preview()
+        let preview = try node.preview()
         guard SingleNodeFile.followsOptions(former.cluster), SingleNodeFile.followsOptions(preview.cluster) else {
             return try keep(preview)
         }
-        let file: ParsedFile = try SingleNodeFile.changed(former, by: settings, path: path)
+        let file = try SingleNodeFile.changed(former, by: settings, path: path)
         try checkLogin(file.cluster, at: file.cluster.nodes[0].client, followsOptions: true)
         guard file.text != former.text else { return }
         // Lock the directory, since a node that is running in it would adopt the new users immediately.
@@ -70,38 +70,38 @@ package struct SingleNode {
 
     /// Leaves the file unchanged, since other nodes rely on it. The command line that created the cluster can still start this node.
     private func keep(_ preview: NodePreview) throws(ExitFailure) {
-        let own: NodeDescription = preview.node
+        let own = preview.node
         guard settings.port ?? own.client.port == own.client.port else {
             throw .configuration("\(path) gives \(node.name) the port \(own.client.port): edit that file, or name another --data")
         }
         try checkLogin(preview.cluster, at: preview.listeningAddress, followsOptions: false)
-        let sentinelPort: Int = own.sentinel?.port ?? 0
-        let mode: ClusterMode = preview.cluster.settings.clusterMode
-        let socket: UnixSocket? = try settings.socket(after: own.socket)
+        let sentinelPort = own.sentinel?.port ?? 0
+        let mode = preview.cluster.settings.clusterMode
+        let socket = try settings.socket(after: own.socket)
         if socket != own.socket || settings.sentinelPort ?? sentinelPort != sentinelPort || settings.clusterMode ?? mode != mode {
             printWarning(
                 "--socket, --sentinel-port and --cluster-mode have no effect on a node that is set up for peers: change \(path) with decree apply"
             )
         }
-        let host: String = preview.listeningAddress.host
-        let httpPort: Int = own.http?.port ?? 0
+        let host = preview.listeningAddress.host
+        let httpPort = own.http?.port ?? 0
         guard settings.host ?? host != host || settings.httpPort ?? httpPort != httpPort else { return }
         printWarning("--bind and --http-port have no effect on a node that is set up for peers: \(path) has its addresses")
     }
 
     private func checkLogin(_ cluster: ClusterDescription, at address: Address, followsOptions: Bool) throws(ExitFailure) {
-        let hasOwnUsers: Bool = SingleNodeFile.hasOwnUsers(cluster)
+        let hasOwnUsers = SingleNodeFile.hasOwnUsers(cluster)
         if followsOptions, hasOwnUsers, settings.login == nil {
             throw .configuration("\(path) asks for a password, and DECREE_PASSWORD is not set: set it, or give --no-password")
         }
         let login = try LoginPreview(cluster, configurationPath: path, directory: node.directory)
-        let source: String = login.isDefaultOverridden ? "ACL SETUSER default holds until ACL LOAD" : "\(path) decides about the users"
+        let source = login.isDefaultOverridden ? "ACL SETUSER default holds until ACL LOAD" : "\(path) decides about the users"
         // If the operator has defined other users, DECREE_PASSWORD may be meant only for client commands.
-        let expectsPassword: Bool = cluster.users == nil || (settings.login == .password && hasOwnUsers)
-        let isExposed: Bool = (expectsPassword || (settings.host != nil && followsOptions)) && !PortCheck.isLoopback(address)
+        let expectsPassword = cluster.users == nil || (settings.login == .password && hasOwnUsers)
+        let isExposed = (expectsPassword || (settings.host != nil && followsOptions)) && !PortCheck.isLoopback(address)
         if isExposed, login.isOpen, settings.login != .open {
-            let takesPassword: Bool = followsOptions && cluster.users == nil && !login.isDefaultOverridden
-            let advice: String = takesPassword ? "set DECREE_PASSWORD" : "give the user default a password (\(source))"
+            let takesPassword = followsOptions && cluster.users == nil && !login.isDefaultOverridden
+            let advice = takesPassword ? "set DECREE_PASSWORD" : "give the user default a password (\(source))"
             throw .configuration(
                 "everybody who reaches \(address) could read and write: \(advice), or allow that with --no-password")
         }
@@ -116,7 +116,7 @@ package struct SingleNode {
             throw .unavailable("this machine does not have the address \(own.client.host): choose another one with --bind, such as 0.0.0.0")
         }
         for address in [own.client, own.peer] where !PortCheck.isFree(address) {
-            let cause: String = address.port < 1024 ? "is in use, or only root may open it" : "is in use, perhaps by Redis"
+            let cause = address.port < 1024 ? "is in use, or only root may open it" : "is in use, perhaps by Redis"
             throw .unavailable("port \(address.port) \(cause): choose another one with --port")
         }
         if let sentinel = own.sentinel, !PortCheck.isFree(sentinel) {
@@ -124,13 +124,13 @@ package struct SingleNode {
         }
         guard let socket = own.socket, let problem = PortCheck.problem(with: socket) else { return }
         // The socket may be in the node's directory, which the first start has not created yet.
-        let isInDirectory: Bool = (socket.path as NSString).deletingLastPathComponent == URL(fileURLWithPath: node.directory).path
+        let isInDirectory = (socket.path as NSString).deletingLastPathComponent == URL(fileURLWithPath: node.directory).path
         guard isInDirectory, !FileManager.default.fileExists(atPath: node.directory) else { throw .unavailable(problem) }
     }
 
     /// Checks the directory, or the nearest one above it that exists.
     private func checkIsWritable() throws(ExitFailure) {
-        var folder: String = URL(fileURLWithPath: node.directory).path
+        var folder = URL(fileURLWithPath: node.directory).path
         while folder.count > 1, !FileManager.default.fileExists(atPath: folder) { folder = (folder as NSString).deletingLastPathComponent }
         // The trailing dot makes the call fail for anything but a directory.
         guard access(folder + "/.", W_OK | X_OK) != 0 else { return }

@@ -34,7 +34,7 @@ enum SingleNodeFile {
     /// Applies `settings` to a file with one node. Users that an operator has defined stay. `path` is the name that errors use.
     static func changed(_ former: ParsedFile, by settings: SingleNodeSettings, path: String) throws(ExitFailure) -> ParsedFile {
         let file = try ParsedFile(text: text(of: former, with: settings.login), name: path)
-        let node: NodeDescription = file.cluster.nodes[0]
+        let node = file.cluster.nodes[0]
         let client = Address(host: settings.host ?? node.client.host, port: settings.port ?? node.client.port)
         let peer: Address =
             client.port == node.client.port ? node.peer : Address(host: node.peer.host, port: client.port + peerPortDistance)
@@ -42,10 +42,10 @@ enum SingleNodeFile {
             guard let port = port ?? former?.port, port != 0 else { return nil }
             return Address(host: former.flatMap { $0.host == node.client.host ? nil : $0.host } ?? client.host, port: port)
         }
-        let http: Address? = address(node.http, port: settings.httpPort)
-        let sentinel: Address? = address(node.sentinel, port: settings.sentinelPort)
-        let socket: UnixSocket? = try settings.socket(after: node.socket)
-        var rows: ClusterRows = file.rows
+        let http = address(node.http, port: settings.httpPort)
+        let sentinel = address(node.sentinel, port: settings.sentinelPort)
+        let socket = try settings.socket(after: node.socket)
+        var rows = file.rows
         if let mode = settings.clusterMode, mode != file.cluster.settings.clusterMode {
             rows.set("settings/cluster-mode", to: mode == .standalone ? nil : mode.rawValue)
         }
@@ -60,10 +60,10 @@ enum SingleNodeFile {
                 ("datacenter", node.datacenter), ("peer", peer.description), ("client", client.description), ("http", http?.description),
                 ("sentinel", sentinel?.description), ("socket", socket?.path), ("socket-mode", socket?.modeText),
             ]
-            let fields: [String] = all.compactMap { name, value in value.map { "\(name): \(JSONText.of($0))" } }
+            let fields = all.compactMap { name, value in value.map { "\(name): \(JSONText.of($0))" } }
             rows.set("nodes/\(node.name)", to: "{ \(fields.joined(separator: ", ")) }")
         }
-        let isChanged: Bool = http != node.http || file.text != former.text
+        let isChanged = http != node.http || file.text != former.text
         if isChanged, let http, !PortCheck.isLoopback(http), rows.values["settings/monitoring"] == nil {
             rows.set("settings/monitoring", to: "users")
         }
@@ -75,9 +75,9 @@ enum SingleNodeFile {
             return file.text + (file.text.last?.isNewline == true ? "" : "\n") + Secret.usersField
         }
         guard login == .open, hasOwnUsers(file.cluster) else { return file.text }
-        let lines: [Substring] = file.text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-        let before: ArraySlice<Substring> = lines.prefix { !$0.hasPrefix("users:") }
-        let after: ArraySlice<Substring> = lines.dropFirst(before.count + 1).drop { $0.hasPrefix(" ") }
+        let lines = file.text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        let before = lines.prefix { !$0.hasPrefix("users:") }
+        let after = lines.dropFirst(before.count + 1).drop { $0.hasPrefix(" ") }
         return (before + after).joined(separator: "\n")
     }
 }

@@ -24,17 +24,17 @@ package struct SingleNodeSettings {
         host: String?, port: Int?, httpPort: Int?, sentinelPort: Int?, socket: String?, socketMode: String?, clusterMode: String?,
         login: Login?
     ) throws(ExitFailure) {
-        let portMax: Int = 65_535 - SingleNodeFile.peerPortDistance
+        let portMax = 65_535 - SingleNodeFile.peerPortDistance
         guard 1...portMax ~= port ?? 1 else {
             throw .usage("--port or DECREE_PORT goes from 1 to \(portMax), so that the peer port above it exists")
         }
         guard 0...65_535 ~= httpPort ?? 0 else { throw .usage("--http-port or DECREE_HTTP_PORT goes from 1 to 65535, or is 0 for none") }
-        let plainHost: String? = host.flatMap { ClusterFile.host($0) }
+        let plainHost = host.flatMap { ClusterFile.host($0) }
         if let host, plainHost == nil { throw .usage("--bind or DECREE_BIND: '\(host)' is not an address without a port, as in 0.0.0.0") }
         guard 0...65_535 ~= sentinelPort ?? 0 else {
             throw .usage("--sentinel-port or DECREE_SENTINEL_PORT goes from 1 to 65535, or is 0 for none")
         }
-        let path: String? = socket.map { $0 == Self.noSocket || $0.isEmpty ? $0 : URL(fileURLWithPath: $0).path }
+        let path = socket.map { $0 == Self.noSocket || $0.isEmpty ? $0 : URL(fileURLWithPath: $0).path }
         if let path, path != Self.noSocket, let problem = UnixSocket.problem(withPath: path) {
             throw .usage("--socket or DECREE_SOCKET: \(problem)")
         }

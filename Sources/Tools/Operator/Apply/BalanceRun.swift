@@ -57,7 +57,7 @@ package struct BalanceRun {
             guard !left.isEmpty else { return }
             throw .unavailable("this has only finished an earlier change: run it again to split \(NameList.text(left)), unless that did")
         }
-        let next: ParsedFile = try file.with(try edited(file, status), name: path)
+        let next = try file.with(try edited(file, status), name: path)
         guard next.rows != file.rows else { return }
         change = try ClusterChange(next, path: path, access: access, epoch: change.map.former.epoch, waitSeconds: waitSeconds)
         guard try change.showPlan() else { return }
@@ -77,7 +77,7 @@ package struct BalanceRun {
     /// Whether the file may be replaced, which needs a writable directory too. It checks the mode, since root could write a read-only file.
     private var isWritable: Bool {
         let file = URL(fileURLWithPath: path).resolvingSymlinksInPath()
-        var facts: stat = stat()
+        var facts = stat()
         return stat(file.path, &facts) == 0 && facts.st_mode & 0o222 != 0
             && [file, file.deletingLastPathComponent()].allSatisfy { FileManager.default.isWritableFile(atPath: $0.path) }
     }
@@ -85,15 +85,15 @@ package struct BalanceRun {
     /// The cluster file and the status of its nodes. A read-only file lacks the edits of earlier runs, so the map's rows are used instead.
     private func present() throws(ExitFailure) -> (file: ParsedFile, status: ClusterStatus) {
         let file = try ParsedFile(path: path)
-        let addresses: [String: Address] = try MapChange.presentAddresses(access, file.cluster, path)
+        let addresses = try MapChange.presentAddresses(access, file.cluster, path)
         let status = ClusterStatus.gather(file.cluster, access, at: addresses).withoutOtherNodes
         guard !isWritable, status.newestMap?.epoch ?? 0 > ClusterMap.firstEpoch else { return (file, status) }
-        let current: ParsedFile = try file.with(MapChange.currentMap(status, access).rows, name: path)
+        let current = try file.with(MapChange.currentMap(status, access).rows, name: path)
         return (current, ClusterStatus.gather(current.cluster, access, at: addresses).withoutOtherNodes)
     }
 
     private func printMissingLines(of next: ParsedFile) throws(ExitFailure) {
-        let keys: [String] = next.rows.keys(changedSince: try ParsedFile(path: path).rows).filter { !ClusterRows.remembered.contains($0) }
+        let keys = next.rows.keys(changedSince: try ParsedFile(path: path).rows).filter { !ClusterRows.remembered.contains($0) }
         guard !keys.isEmpty else { return }
         printNow(
             "\(path) is read-only, so only the cluster changes. Give its source these lines, or the next decree apply takes them back:")
@@ -108,9 +108,9 @@ package struct BalanceRun {
         throws(ExitFailure) -> ClusterRows
     {
         let drain = try NodeDrain(draining, of: placed)
-        var rows: ClusterRows = file.rows
+        var rows = file.rows
         drain.edit(&rows)
-        let isOfFile: Bool = status.newestMap?.epoch ?? 0 <= ClusterMap.firstEpoch
+        let isOfFile = status.newestMap?.epoch ?? 0 <= ClusterMap.firstEpoch
         if let blocker = ReleaseCheck(from: running, rows: file.rows, isOfFile: isOfFile, to: try file.with(rows, name: path)).blocker(
             status)
         {
@@ -125,20 +125,20 @@ package struct BalanceRun {
 
     /// Prints the advice, and returns the file's rows with the advice applied.
     private mutating func edited(_ file: ParsedFile, _ status: ClusterStatus) throws(ExitFailure) -> ClusterRows {
-        var rows: ClusterRows = file.rows
+        var rows = file.rows
         for shard in Set(splitting).sorted() { try split(shard, of: file.cluster, in: &rows, status) }
         guard splitting.isEmpty else { return rows }
         let running: ClusterDescription? = status.nodes.first { $0.status != nil }.flatMap {
             try? MapChange.cluster(of: $0.name, status, access)
         }
-        let placed: ClusterDescription = running.flatMap { try? FileMemory.add(of: $0, to: file, name: path).cluster } ?? file.cluster
+        let placed = running.flatMap { try? FileMemory.add(of: $0, to: file, name: path).cluster } ?? file.cluster
         guard draining.isEmpty else { return try drained(file, placed: placed, running: running ?? placed, status) }
         if case let silent = status.nodes.filter({ $0.status == nil && placed.node(named: $0.name)?.isDrained != true }).map(\.name),
             !silent.isEmpty
         {
             throw .unavailable("\(silent.joined(separator: ", ")) of \(path) do not answer, so the load of the nodes is unknown")
         }
-        let advice: [ClusterBalance.Advice] = ClusterBalance(placed, status).advice
+        let advice = ClusterBalance(placed, status).advice
         if advice.isEmpty { printNow("cluster \(file.cluster.name) is balanced: there is nothing to change") }
         for item in advice {
             printNow(item.description)
@@ -176,13 +176,13 @@ package struct BalanceRun {
         guard case .bulk(let key) = reply, case let middle = cluster.settings.families.start(of: key), shard.keys.contains(middle),
             middle != shard.keys.lower
         else { throw .configuration("\(leader) has other keys or families for \(name) than the file: run decree apply first") }
-        let halves: (lower: String, upper: String) = shard.keys.halves(at: middle)
-        let new: String = (2...rows.values.count).map { "\(name.prefix(59))-\($0)" }.first { rows.values["shards/\($0)"] == nil } ?? name
-        let fields: [String] = rows.fields(ofShard: name).filter { !$0.hasPrefix("keys:") }
-        let lower: [String] = ["keys: '\(halves.lower)'"] + fields
-        let upper: [String] = ["keys: '\(halves.upper)'", "from: \(name)"] + fields.filter { !$0.hasPrefix("from:") }
+        let halves = shard.keys.halves(at: middle)
+        let new = (2...rows.values.count).map { "\(name.prefix(59))-\($0)" }.first { rows.values["shards/\($0)"] == nil } ?? name
+        let fields = rows.fields(ofShard: name).filter { !$0.hasPrefix("keys:") }
+        let lower = ["keys: '\(halves.lower)'"] + fields
+        let upper = ["keys: '\(halves.upper)'", "from: \(name)"] + fields.filter { !$0.hasPrefix("from:") }
         for (shard, fields) in [(name, lower), (new, upper)] {
-            let value: String = "{ \(fields.joined(separator: ", ")) }"
+            let value = "{ \(fields.joined(separator: ", ")) }"
             printNow("  \(shard): \(value)")
             rows.set("shards/\(shard)", to: value, after: name)
         }

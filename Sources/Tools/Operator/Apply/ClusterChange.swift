@@ -38,7 +38,7 @@ package struct ClusterChange {
 
     /// Prints the plan. Returns false if there is nothing to do.
     package func showPlan() throws(ExitFailure) -> Bool {
-        let status: ClusterStatus = try statusAfterElections()
+        let status = try statusAfterElections()
         try check(status)
         // New nodes can join only once the map has them.
         if let blocker = missingMajority(status, among: map.running) { throw .unavailable(blocker) }
@@ -59,7 +59,7 @@ package struct ClusterChange {
     package mutating func run() throws(ExitFailure) {
         try moveMapFromRemovedNodes()
         try map.wait {
-            let status: ClusterStatus = map.status()
+            let status = map.status()
             return removals.delay(status) ?? FirstMembers(from: map.running, to: cluster).delay(status)
         }
         try callOffSplits()
@@ -119,9 +119,9 @@ package struct ClusterChange {
     private func statusAfterElections() throws(ExitFailure) -> ClusterStatus {
         let deadline = Deadline(Double(min(waitSeconds, Self.electionSecondsMax)))
         while true {
-            let status: ClusterStatus = map.status().withMap
-            let awaited: [KeyMove] = removals.awaitedMoves(status) + cluster.shards.compactMap { awaitedSplit(before: $0, status) }
-            let unknown: [KeyMove] = awaited.filter { move in !move.isReported && map.running.shards.contains { $0.name == move.shard } }
+            let status = map.status().withMap
+            let awaited = removals.awaitedMoves(status) + cluster.shards.compactMap { awaitedSplit(before: $0, status) }
+            let unknown = awaited.filter { move in !move.isReported && map.running.shards.contains { $0.name == move.shard } }
             if unknown.isEmpty || !deadline.pause(milliseconds: Self.pollMilliseconds) {
                 guard let move = unknown.first(where: { $0.leader == nil }) else { return status }
                 throw .unavailable("\(move.source) has no leader to say that its keys have moved: check decree status")
@@ -165,7 +165,7 @@ package struct ClusterChange {
     private func check(_ shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
         let move = ReplicaMove(shard, of: cluster, status)
         guard let members = formerMembers(in: move, status) else { return }
-        let level: UInt16 = status.replicas(of: shard.name).compactMap(\.replica.featureLevel).max() ?? 1
+        let level = status.replicas(of: shard.name).compactMap(\.replica.featureLevel).max() ?? 1
         for node in status.nodes.compactMap(\.status) where move.wanted.contains(node.node) && node.supportedFeatureLevel ?? 1 < level {
             throw .configuration("\(shard.name) can't move to \(node.node), which runs decree \(node.version): upgrade that node first")
         }
@@ -179,7 +179,7 @@ package struct ClusterChange {
     /// A shard's members before a move. Nil if they do not change, or if it has none yet. Without a leader it uses the known voters, so
     /// that an election does not let a move skip the checks.
     private func formerMembers(in move: ReplicaMove, _ status: ClusterStatus) -> [String]? {
-        let members: [String] = move.present.isEmpty ? status.voters(of: move.shard) ?? [] : move.present
+        let members = move.present.isEmpty ? status.voters(of: move.shard) ?? [] : move.present
         return members.isEmpty || Set(members) == Set(move.wanted) ? nil : members
     }
 
@@ -212,9 +212,9 @@ package struct ClusterChange {
     /// source.
     private func callOffSplits() throws(ExitFailure) {
         try map.wait { () throws(ExitFailure) in
-            let status: ClusterStatus = map.status()
+            let status = map.status()
             guard let (shard, error) = removals.callOffSplits(status, ask: commands(status)) else { return nil }
-            let text: String = "the split of \(shard) can't be called off: \(error.reason)"
+            let text = "the split of \(shard) can't be called off: \(error.reason)"
             if error.code == .err { throw .configuration(text) }
             return text
         }
@@ -224,11 +224,11 @@ package struct ClusterChange {
     private func finishAddedShards() throws(ExitFailure) {
         for shard in cluster.owners where shard.isAdded {
             try map.wait {
-                let status: ClusterStatus = map.status()
+                let status = map.status()
                 guard let leader = status.leader(of: shard.name) else {
                     return "\(shard.name) has no leader: it begins once all nodes answer"
                 }
-                let reply: Result<Reply, QueryError> = commands(status)(leader, ["LIBRARIES", shard.name], 15)
+                let reply = commands(status)(leader, ["LIBRARIES", shard.name], 15)
                 let problem = "\(shard.name) lacks the function libraries"
                 switch reply {
                 case .success(let answer): return answer == .ok ? nil : "\(problem) (\(answer.text ?? "no answer")): run this again"

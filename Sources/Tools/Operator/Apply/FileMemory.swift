@@ -6,32 +6,32 @@ package import DecreeSharding
 package enum FileMemory {
     /// Returns the file with those rows. It is idempotent: the result is the same if the cluster already runs with it.
     package static func add(of running: ClusterDescription, to file: ParsedFile, name: String) throws(ExitFailure) -> ParsedFile {
-        var rows: ClusterRows = file.rows
-        let known: [ShardID: ShardDescription] = Dictionary((running.shards + running.removedShards).map { ($0.id, $0) }) { $1 }
-        let all: [ShardDescription] = file.cluster.shards + file.cluster.removedShards
+        var rows = file.rows
+        let known = Dictionary((running.shards + running.removedShards).map { ($0.id, $0) }) { $1 }
+        let all = file.cluster.shards + file.cluster.removedShards
         let added: [String] = all.filter { shard in
             known[shard.id]?.isAdded ?? (shard.source == nil && !running.owners.contains { $0.keys.overlaps(shard.keys) })
         }.map(\.name)
         // Add no such row to a file that has none of the cluster's shards, which is refused for that reason.
         rows.set("settings/added", to: added.isEmpty || !all.contains { known[$0.id] != nil } ? nil : "[\(added.joined(separator: ", "))]")
         rows.set("settings/placed", to: nil)
-        let fresh: ClusterDescription = try rows.cluster(source: name)
+        let fresh = try rows.cluster(source: name)
         let counted = Set<String>(
             fresh.shards.filter { $0.nodes != nil && !rows.fields(ofShard: $0.name).contains { $0.hasPrefix("nodes:") } }.map(\.name))
         guard !counted.isEmpty else { return try file.with(rows, name: name) }
-        let present: [(String, [NodeID])] = running.shards.filter { counted.contains($0.name) }.map { ($0.name, running.nodes(of: $0)) }
+        let present = running.shards.filter { counted.contains($0.name) }.map { ($0.name, running.nodes(of: $0)) }
         rows.set("settings/placed", to: text(present, fresh))
-        let kept: ClusterDescription = try rows.cluster(source: name)
+        let kept = try rows.cluster(source: name)
         let hosts: [[NodeID]] = sharing(
             kept, with: kept.nodes.filter { !$0.isDrained }.map(\.id).filter { running.node($0) == nil }, movable: counted)
-        let placed: [(String, [NodeID])] = zip(kept.shards.map(\.name), hosts).filter { counted.contains($0.0) }
+        let placed = zip(kept.shards.map(\.name), hosts).filter { counted.contains($0.0) }
         rows.set("settings/placed", to: hosts == fresh.shards.map(fresh.nodes) ? nil : text(placed, fresh))
         return try file.with(rows, name: name)
     }
 
     private static func text(_ placed: [(String, [NodeID])], _ cluster: ClusterDescription) -> String? {
         let fields: [String] = placed.compactMap { shard, ids in
-            let names: [String] = ids.compactMap { cluster.node($0)?.name }
+            let names = ids.compactMap { cluster.node($0)?.name }
             return names.isEmpty ? nil : "\(shard): [\(names.joined(separator: ", "))]"
         }
         return fields.isEmpty ? nil : "{ \(fields.joined(separator: ", ")) }"
@@ -39,16 +39,16 @@ package enum FileMemory {
 
     /// Moves replicas from the fullest nodes to the new nodes, until these have about as many. No shard loses a datacenter in the process.
     private static func sharing(_ cluster: ClusterDescription, with new: [NodeID], movable: Set<String>) -> [[NodeID]] {
-        var hosts: [[NodeID]] = cluster.shards.map(cluster.nodes)
-        var loads: [NodeID: Int] = Dictionary(hosts.joined().map { ($0, 1) }, uniquingKeysWith: +)
-        let datacenters: [NodeID: String] = Dictionary(cluster.nodes.map { ($0.id, $0.datacenter) }) { $1 }
+        var hosts = cluster.shards.map(cluster.nodes)
+        var loads = Dictionary(hosts.joined().map { ($0, 1) }, uniquingKeysWith: +)
+        let datacenters = Dictionary(cluster.nodes.map { ($0.id, $0.datacenter) }) { $1 }
         func mayMove(_ ordinal: Int, from: NodeID, to: NodeID) -> Bool {
-            let shard: ShardDescription = cluster.shards[ordinal]
-            let own: [NodeID] = hosts[ordinal]
+            let shard = cluster.shards[ordinal]
+            let own = hosts[ordinal]
             guard own.contains(from), !own.contains(to), movable.contains(shard.name), from != shard.preferredLeader,
                 !shard.witnesses.contains(from)
             else { return false }
-            let others: [String?] = own.filter { $0 != from }.map { datacenters[$0] }
+            let others = own.filter { $0 != from }.map { datacenters[$0] }
             return others.count { $0 == datacenters[to] } <= others.count { $0 == datacenters[from] }
         }
         func nextMove() -> (ordinal: Int, from: NodeID, to: NodeID)? {

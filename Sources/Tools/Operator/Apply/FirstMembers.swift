@@ -11,7 +11,7 @@ package struct FirstMembers {
     package init(from running: ClusterDescription, to next: ClusterDescription) {
         self.running = running
         moves = running.shards.compactMap { shard in
-            let present: [NodeID] = running.nodes(of: shard)
+            let present = running.nodes(of: shard)
             guard let wanted = next.shards.first(where: { $0.id == shard.id }).map(next.nodes), Set(wanted) != Set(present) else {
                 return nil
             }
@@ -28,7 +28,7 @@ package struct FirstMembers {
 
     /// Whether the shard has bootstrapped. As an exception, a shard that still waits for its keys may move off a lost node.
     private func mayMove(_ shard: ShardDescription, awayFrom leaving: [String], _ status: ClusterStatus) -> Bool {
-        let replicas: [(node: ClusterStatus.Answer, replica: StatusDocument.Shard)] = status.replicas(of: shard.name)
+        let replicas = status.replicas(of: shard.name)
         if replicas.contains(where: { $0.replica.role != "unborn" }) { return true }
         return replicas.allSatisfy { $0.replica.chosenUpTo == 0 && !leaving.contains($0.node.name) }
             && (shard.isAdded || KeyMove(splitOff: shard, of: running, status)?.leader != nil)

@@ -16,7 +16,7 @@ package struct KeyMove: Hashable, Sendable {
     /// The move that gives a split-off shard its keys. Nil if the shard has its keys.
     package init?(splitOff shard: ShardDescription, of cluster: ClusterDescription, _ status: ClusterStatus) {
         guard let source = shard.source.flatMap({ cluster.history[$0] }), !source.isRemoved else { return nil }
-        let keys: KeyRange = cluster.history.isTarget(shard) ? cluster.history.firstRange(of: shard) : shard.keys
+        let keys = cluster.history.isTarget(shard) ? cluster.history.firstRange(of: shard) : shard.keys
         self.init(keys, from: source.name, to: shard.name, isMerge: false, status)
     }
 
@@ -28,8 +28,8 @@ package struct KeyMove: Hashable, Sendable {
 
     private init?(_ keys: KeyRange, from source: String, to receiver: String, isMerge: Bool, _ status: ClusterStatus) {
         leader = status.leader(of: source)
-        let moves: [StatusDocument.KeyMove] = leader.flatMap { status.replica(of: source, on: $0)?.keyMoves } ?? []
-        let own: StatusDocument.KeyMove? = moves.first { $0.shard == receiver && $0.isMerge ?? false == isMerge }
+        let moves = leader.flatMap { status.replica(of: source, on: $0)?.keyMoves } ?? []
+        let own = moves.first { $0.shard == receiver && $0.isMerge ?? false == isMerge }
         guard own?.stage != StatusDocument.KeyMove.finished else { return nil }
         isReported = own != nil
         self.receiver = receiver

@@ -31,7 +31,7 @@ struct MapChange {
 
     /// Reads the map, and asks the nodes. Throws if a node rejects the file.
     init(_ given: ParsedFile, path: String, access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
-        var file: ParsedFile = given
+        var file = given
         self.path = path
         self.access = access
         self.waitSeconds = waitSeconds
@@ -52,7 +52,7 @@ struct MapChange {
             }
         if let endpointFailure {
             // If the endpoint was a tunnel that has closed, the file's addresses may lead to another cluster of the same name.
-            let isOwn: Bool = running.nodes.contains { $0.client.description == access.endpoint }
+            let isOwn = running.nodes.contains { $0.client.description == access.endpoint }
             guard isOwn || given.rows.keys(changedSince: former.rows).allSatisfy(ClusterRows.remembered.contains) else {
                 throw endpointFailure
             }
@@ -139,7 +139,7 @@ struct MapChange {
                 "its log says why" + (name == access.routes.entry?.status.node ? ", unless a tunnel at \(access.endpoint) has ended" : "")
             try wait {
                 current = status()
-                let effect: FileEffect? = try? Self.effect(of: file, path, on: name, current, access)
+                let effect = try? Self.effect(of: file, path, on: name, current, access)
                 return effect == .same ? nil : "\(name) has not started with \(path): \(advice)"
             }
         }

@@ -27,15 +27,15 @@ package struct NodeDrain {
         for shard in cluster.shards { placement.note(cluster.nodes(of: shard)) }
         // The line of a removed shard stays in the file, and must not name a node that is gone.
         for shard in cluster.shards + cluster.removedShards where cluster.nodes(of: shard).contains(where: leaving.contains) {
-            let present: [NodeID] = cluster.nodes(of: shard)
-            let kept: [NodeID] = present.filter { !leaving.contains($0) }
-            let next: [NodeID] = placement.choose(present.count, leader: nil, witnesses: kept, keeping: kept)
+            let present = cluster.nodes(of: shard)
+            let kept = present.filter { !leaving.contains($0) }
+            let next = placement.choose(present.count, leader: nil, witnesses: kept, keeping: kept)
             // A new replica takes the role of one that leaves.
-            let new: [NodeID] = next.filter { !kept.contains($0) }
-            let witnesses: [NodeID] = shard.witnesses.filter(kept.contains) + new.prefix(shard.witnesses.count(where: leaving.contains))
-            let losesLeader: Bool = shard.preferredLeader.map(leaving.contains) ?? false
+            let new = next.filter { !kept.contains($0) }
+            let witnesses = shard.witnesses.filter(kept.contains) + new.prefix(shard.witnesses.count(where: leaving.contains))
+            let losesLeader = shard.preferredLeader.map(leaving.contains) ?? false
             // A shard that is on every node gets no `nodes:` list, so that it regains its replica when `drained` is removed.
-            let staysEverywhere: Bool = marksNodes && Self.isOnEveryNode(shard, rows)
+            let staysEverywhere = marksNodes && Self.isOnEveryNode(shard, rows)
             rows.change(
                 shard: shard.name, dropping: ["replicas", "witnesses"] + (losesLeader ? ["leader"] : []),
                 adding: (staysEverywhere ? [] : ["nodes: \(list(next))"]) + (witnesses.isEmpty ? [] : ["witnesses: \(list(witnesses))"]))

@@ -13,13 +13,13 @@ package struct ReadsChange {
 
     /// One line for each read mode that some shard changes to.
     package var plan: [String] {
-        let former: [ShardID: ReadMode] = Dictionary(running.shards.map { ($0.id, running.reads(of: $0)) }) { $1 }
+        let former = Dictionary(running.shards.map { ($0.id, running.reads(of: $0)) }) { $1 }
         // A shard that is split off does not inherit the `reads` of its source, so the split may change it for those keys.
         let changed: [ShardDescription] = next.shards.filter { shard in
             (former[shard.id] ?? shard.source.flatMap { former[$0] } ?? running.settings.reads) != next.reads(of: shard)
         }
         return ReadMode.allCases.compactMap { mode in
-            let names: [String] = changed.filter { next.reads(of: $0) == mode }.map(\.name)
+            let names = changed.filter { next.reads(of: $0) == mode }.map(\.name)
             return names.isEmpty ? nil : "\(NameList.text(names)): \(Self.effect(of: mode))"
         }
     }

@@ -21,9 +21,9 @@ package struct ReleaseCheck {
     /// Why the file must not become the map yet: a node of an earlier release could not parse it. Nil if all nodes can.
     package func blocker(_ status: ClusterStatus) -> String? {
         guard let field = Self.fieldOfLevel4(in: next.cluster, next.rows) else { return nil }
-        let level: UInt16 = FeatureLevel.v4.rawValue
-        let need: String = "\(field) needs decree \(FeatureLevel.v4.release) on every node"
-        let documents: [StatusDocument] = status.withMap.nodes.compactMap(\.status)
+        let level = FeatureLevel.v4.rawValue
+        let need = "\(field) needs decree \(FeatureLevel.v4.release) on every node"
+        let documents = status.withMap.nodes.compactMap(\.status)
         if let old = documents.first(where: { $0.supportedFeatureLevel ?? 1 < level }) {
             return "\(need), and \(old.node) runs \(old.version): upgrade it first"
         }

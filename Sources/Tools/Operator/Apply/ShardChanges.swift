@@ -46,7 +46,7 @@ package struct ShardChanges {
         let moves = moves(status).filter { !splitting.contains($0.shard) }
         let busy = splitting.union(moves.map(\.shard))
         let leaders = leaderMoves(status).filter { !busy.contains($0.shard) }
-        let removals: [String] = deleteRemovedShards(status, ask)
+        let removals = deleteRemovedShards(status, ask)
         if busy.isEmpty, leaders.isEmpty, removals.isEmpty { return nil }
         // Moves that have begun come first.
         let begun = moves.filter { progress.lines[$0.shard] != nil }
@@ -71,9 +71,9 @@ package struct ShardChanges {
 
     /// The pending key moves, in an order in which they can finish. A shard gets its own keys first, and then the adjacent ones.
     package func keyMoves(_ status: ClusterStatus) -> [KeyMove] {
-        let splits: [KeyMove] = cluster.shards.compactMap { KeyMove(splitOff: $0, of: cluster, status) }
-        let merges: [KeyMove] = cluster.shards.compactMap { KeyMove(merging: $0, of: cluster, status) }
-        let ordinals: [String: Int] = Dictionary(uniqueKeysWithValues: zip(cluster.shards.map(\.name), cluster.shards.indices))
+        let splits = cluster.shards.compactMap { KeyMove(splitOff: $0, of: cluster, status) }
+        let merges = cluster.shards.compactMap { KeyMove(merging: $0, of: cluster, status) }
+        let ordinals = Dictionary(uniqueKeysWithValues: zip(cluster.shards.map(\.name), cluster.shards.indices))
         func rank(_ move: KeyMove) -> (Int, Int) { (ordinals[move.receiver] ?? 0, move.isMerge ? -(ordinals[move.source] ?? 0) : .min) }
         return (splits + merges).sorted { rank($0) < rank($1) }
     }
@@ -110,7 +110,7 @@ package struct ShardChanges {
     /// Asks the nodes to delete their replicas of removed shards. Returns the shards that a reachable node may still have.
     mutating func deleteRemovedShards(_ status: ClusterStatus, _ ask: Ask) -> [String] {
         cluster.removedShards.map(\.name).filter { shard in
-            var isLeft: Bool = false
+            var isLeft = false
             for node in cluster.nodes.map(\.name) where status.answers(node) && !deleted.contains([shard, node]) {
                 // A node that still lists the shard has not adopted the new map yet.
                 if status.replica(of: shard, on: node) == nil,

@@ -34,7 +34,7 @@ package struct ShardRemovals {
             guard move.leader != nil || isOfFile && status.voters(of: shard.name) != nil else { continue }
             return "\(shard.name) still runs, and does not say that it is merged: take its removed: out of the nodes' files"
         }
-        let advice: String = "run decree apply without its removed: first"
+        let advice = "run decree apply without its removed: first"
         for shard in shards where !shard.isCalledOff && merging(shard) == nil { return "\(shard.name) has not been merged yet: \(advice)" }
         return awaitedMoves(status).first.map { "keys have yet to move from \($0.source) to \($0.receiver): \(advice)" }
     }
@@ -42,8 +42,8 @@ package struct ShardRemovals {
     /// For each merged shard, the first move that has to end before its removal.
     func awaitedMoves(_ status: ClusterStatus) -> [KeyMove] {
         shards.filter { !$0.isCalledOff }.compactMap(merging).compactMap { known in
-            let receivers: [ShardDescription] = [known] + running.history.receivers(of: known)
-            let splits: [KeyMove] = receivers.compactMap { KeyMove(splitOff: $0, of: running, status) }
+            let receivers = [known] + running.history.receivers(of: known)
+            let splits = receivers.compactMap { KeyMove(splitOff: $0, of: running, status) }
             return splits.first ?? KeyMove(merging: known, of: running, status)
         }
     }
@@ -56,7 +56,7 @@ package struct ShardRemovals {
     /// Why a merged shard is still needed, or nil. That clears within seconds, unless another participant of a transaction is down.
     package func delay(_ status: ClusterStatus) -> String? {
         for name in shards.filter({ !$0.isCalledOff }).map(\.name) {
-            let moves: [StatusDocument.KeyMove] = status.leader(of: name).flatMap { status.replica(of: name, on: $0)?.keyMoves } ?? []
+            let moves = status.leader(of: name).flatMap { status.replica(of: name, on: $0)?.keyMoves } ?? []
             guard !moves.contains(where: { $0.isMerge == true && $0.isOver && $0.hasParts != true }) else { continue }
             return "\(name) has no leader, or remembers a transaction that another shard has yet to apply: check decree status"
         }

@@ -29,9 +29,9 @@ package struct MajorityRecovery {
         do { survivor = try ClusterStatus.status(of: address, access) } catch { throw .unavailable("\(error)") }
         (self.access, self.survivor, others) = (access, survivor, status.nodes.map(\.name).filter { $0 != survivor.node })
         try status.requireOneHistory()
-        let manual: String = "see \"A lost majority\" in docs/running.md"
+        let manual = "see \"A lost majority\" in docs/running.md"
         guard !ClusterDiagnosis(status).withoutMajority.isEmpty else {
-            let leaderless: String? = status.shardNames.first { status.leader(of: $0) == nil }
+            let leaderless = status.shardNames.first { status.leader(of: $0) == nil }
             throw .configuration(
                 "every shard has a majority, as far as decree status shows: "
                     + (leaderless.map { "if \($0) stays without a leader, \(manual)" } ?? "a single lost node needs decree replace"))
@@ -41,7 +41,7 @@ package struct MajorityRecovery {
             if ["leader", "follower"].contains(replica.role) { return true }
             return replica.role == "stranger" && replica.chosenUpTo > survivor.shards.first { $0.name == replica.name }?.chosenUpTo ?? 0
         }
-        let knowing: [String] = status.nodes.filter { $0.status?.shards.contains(where: mayKnowMore) ?? false }.map(\.name)
+        let knowing = status.nodes.filter { $0.status?.shards.contains(where: mayKnowMore) ?? false }.map(\.name)
         if let other = knowing.first(where: { $0 != survivor.node }) {
             throw .configuration("\(other) has survived too, and may have writes that \(survivor.node) lacks: \(manual)")
         }
@@ -49,7 +49,7 @@ package struct MajorityRecovery {
         guard survivor.supportedFeatureLevel ?? 0 >= FeatureLevel.v4.rawValue else {
             throw .configuration("\(survivor.node) runs decree \(survivor.version), which can't recover: start it with this release first")
         }
-        let checked: [String] = survivor.shards.filter { $0.isCheckingTable == true }.map(\.name)
+        let checked = survivor.shards.filter { $0.isCheckingTable == true }.map(\.name)
         guard checked.isEmpty else {
             throw .unavailable(
                 "\(survivor.node) checks its replica of \(NameList.text(checked)): run this again when decree status shows that it is done")
@@ -58,8 +58,8 @@ package struct MajorityRecovery {
             throw .configuration("\(survivor.node) has stopped its damaged replica of \(stopped.name): \(stopped.stoppedByDamage ?? "")")
         }
         // Exempt the shards of a split or merge: only their tables show whether they have keys.
-        let cluster: ClusterDescription? = try? MapChange.cluster(of: survivor.node, status, access)
-        let moving: [String] = (cluster?.shards ?? []).filter { $0.source != nil || $0.target != nil }.map(\.name)
+        let cluster = try? MapChange.cluster(of: survivor.node, status, access)
+        let moving = (cluster?.shards ?? []).filter { $0.source != nil || $0.target != nil }.map(\.name)
         let lacking: [String] = survivor.shards.filter { !$0.hasKeys || $0.role == "stranger" && $0.appliedUpTo == 0 }.map(\.name)
             .filter { !moving.contains($0) }
         guard lacking.isEmpty else { throw .configuration("\(survivor.node) has no keys of \(NameList.text(lacking)): \(manual)") }
@@ -78,7 +78,7 @@ package struct MajorityRecovery {
             guard !error.isAnswer else { throw .configuration("\(survivor.node): \(error.reason)") }
         }
         printNow("\(survivor.node) stops, and makes new replicas from its tables and logs")
-        let lines: [String] = try report()
+        let lines = try report()
         for line in lines where lines.count <= Self.listedMax || !line.contains("with its log up to") { printNow(line) }
         try Deadline(Self.servingSeconds).require(pollMilliseconds: 50) {
             isServing ? nil : "\(survivor.node) has recovered, and does not serve yet: its log says why"
@@ -92,12 +92,12 @@ package struct MajorityRecovery {
     }
 
     private var completeness: String {
-        let unknown: [String] = survivor.shards.filter { $0.stalenessMilliseconds == nil }.map(\.name)
+        let unknown = survivor.shards.filter { $0.stalenessMilliseconds == nil }.map(\.name)
         guard unknown.isEmpty else {
             return
                 "\(survivor.node) does not know how current it is: writes that were acknowledged after the last entry of a shard may be missing"
         }
-        let age: Double = survivor.shards.compactMap(\.stalenessMilliseconds).max() ?? 0
+        let age = survivor.shards.compactMap(\.stalenessMilliseconds).max() ?? 0
         let time = UInt64(max(0, Date().timeIntervalSince1970 * 1000 - age - 1000))
         return "\(survivor.node) has all writes that were acknowledged before \(TimeText.of(time)); later ones may be missing"
     }

@@ -34,7 +34,7 @@ package struct Replacement {
             printNow("\(node) votes in every shard already: there is nothing to replace")
             return
         }
-        var isClaimPending: Bool = beginsEmptyShards
+        var isClaimPending = beginsEmptyShards
         try Deadline(Double(waitSeconds)).require(pollMilliseconds: 200, isEager: true) { () throws(ExitFailure) in
             let status = try ClusterStatus.gather(from: access).withMap
             let steps = shards(of: status).map { ($0, step($0, in: status)) }
@@ -54,7 +54,7 @@ package struct Replacement {
             if let advice = adviceForEmptyShards(steps, status) { return advice }
             let open = steps.filter { $0.1 != .votes }.map(\.0)
             guard !open.isEmpty else { return nil }
-            let shortages: String = status.shortages(of: open).map { "\($0); " }.joined()
+            let shortages = status.shortages(of: open).map { "\($0); " }.joined()
             return "\(node) does not vote in \(open.joined(separator: ", ")) after \(waitSeconds) s; \(shortages)"
                 + "what has begun goes on by itself\(shortages.isEmpty ? "" : " once there is room"): "
                 + "check decree status, or run this again"
@@ -120,13 +120,13 @@ package struct Replacement {
     package static func step(of node: String, _ shard: String, in status: ClusterStatus) -> Step {
         guard let own = status.replica(of: shard, on: node) else { return .noReport }
         guard let leader = status.leader(of: shard), let view = status.replica(of: shard, on: leader) else { return .noLeader }
-        let member: StatusDocument.GroupMember? = view.members?.first { $0.node == node }
+        let member = view.members?.first { $0.node == node }
         guard own.hasReplica else { return .needsReplica(isWitness: member?.isWitness ?? false) }
         guard let member else { return .ask(leader: leader) }
         guard member.incarnation == own.incarnation else {
             // Nodes of earlier releases keep the replica that they have.
-            let level: UInt16 = status.nodes.first { $0.name == node }?.status?.supportedFeatureLevel ?? 0
-            let isMadeAgain: Bool = own.hasKeys == member.isWitness && own.lastSlot == 0 && level >= FeatureLevel.v4.rawValue
+            let level = status.nodes.first { $0.name == node }?.status?.supportedFeatureLevel ?? 0
+            let isMadeAgain = own.hasKeys == member.isWitness && own.lastSlot == 0 && level >= FeatureLevel.v4.rawValue
             return isMadeAgain ? .needsReplica(isWitness: member.isWitness) : .ask(leader: leader)
         }
         if own.role == "stranger", member.isVoter || own.olderCopy != nil { return .hasForgotten }
@@ -146,7 +146,7 @@ package struct Replacement {
         case .noLeader: progress.report("has no leader at the moment, so this waits for an election", of: shard)
         case .noReport: progress.report("\(node) does not answer, or has yet to learn of this shard", of: shard)
         case .catchesUp(let applied, let chosen):
-            let shortages: [String] = status.shortages(of: [shard])
+            let shortages = status.shortages(of: [shard])
             // A change of members fills thousands of slots, so their number says nothing of the data.
             let progressText = applied == 0 ? "fetching the shard" : "catching up: \(100 * applied / max(chosen, applied)) % of the log"
             let state = shortages.isEmpty ? progressText : "and " + shortages.joined(separator: "; ")

@@ -56,8 +56,8 @@ struct CommitState: LogState {
 
     /// The possible events, in an order that does not depend on hashing.
     var events: [Event] {
-        let senders: [Sender] = Self.ids.flatMap { id in Self.names.map { Sender(id: id, recovering: $0) } }
-        let recoveries: [Sender] = senders.filter { recoveriesLeft > 0 && votes[$0] == nil && part(of: $0)?.isUndecided == true }
+        let senders = Self.ids.flatMap { id in Self.names.map { Sender(id: id, recovering: $0) } }
+        let recoveries = senders.filter { recoveriesLeft > 0 && votes[$0] == nil && part(of: $0)?.isUndecided == true }
         return network.sorted { "\($0)" < "\($1)" }.map(Event.apply) + recoveries.map(Event.recover)
     }
 
@@ -79,7 +79,7 @@ struct CommitState: LogState {
     }
 
     private mutating func answer(_ message: Message, _ outcome: Outcome) {
-        let sender: Sender = message.sender
+        let sender = message.sender
         switch message.command {
         case .prepare, .ask:
             guard votes[sender]?.decision == nil else { return }
@@ -93,13 +93,13 @@ struct CommitState: LogState {
     }
 
     func check() throws {
-        let values: [Bytes] = Self.names.map { shards[$0]?.value ?? [] }
+        let values = Self.names.map { shards[$0]?.value ?? [] }
         guard values[0].starts(with: values[1]) || values[1].starts(with: values[0]) else {
             throw Violation(property: "the shards have the transactions in two orders: \(values)")
         }
         for id in Self.ids {
             let isAcknowledged: Bool = if case .commit? = votes[Sender(id: id, recovering: nil)]?.decision { true } else { false }
-            let isApplied: [Bool] = values.map { $0.contains(UInt8(id.number)) }
+            let isApplied = values.map { $0.contains(UInt8(id.number)) }
             if case .abort? = votes[Sender(id: id, recovering: nil)]?.decision, isApplied.contains(true) {
                 throw Violation(property: "\(id) has happened, and its client was told that it has not")
             }

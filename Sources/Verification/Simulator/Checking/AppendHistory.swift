@@ -21,8 +21,8 @@ struct AppendHistory {
     /// Checks the history against the final `lists`. Returns nil if it is strictly serializable.
     func problem(with lists: [String: [String]]) -> String? {
         let present = Set<String>(lists.values.joined())
-        let happened: [Transaction] = all.filter { $0.response.isDone || present.contains($0.tag) }
-        let indexes: [String: Int] = Dictionary(uniqueKeysWithValues: zip(happened.map(\.tag), happened.indices))
+        let happened = all.filter { $0.response.isDone || present.contains($0.tag) }
+        let indexes = Dictionary(uniqueKeysWithValues: zip(happened.map(\.tag), happened.indices))
         var successors: [[Int]] = Array(repeating: [], count: happened.count)
         func order(_ earlier: Int?, _ later: Int?) { if let earlier, let later, earlier != later { successors[earlier].append(later) } }
         for list in lists.sorted(by: { $0.key < $1.key }).map(\.value) {
@@ -43,15 +43,15 @@ struct AppendHistory {
             guard own.response.isDone else { continue }
             for (later, other) in happened.enumerated() where other.response.sentAt > own.response.answeredAt { order(index, later) }
         }
-        let left: [String] = Self.unordered(successors).prefix(4).map { happened[$0].tag }
+        let left = Self.unordered(successors).prefix(4).map { happened[$0].tag }
         return left.isEmpty ? nil : "serializability: no order fits \(left.joined(separator: ", ")) and what follows them"
     }
 
     /// The nodes that a topological sort can't order, because they are in a cycle or follow one.
     private static func unordered(_ successors: [[Int]]) -> [Int] {
-        var waitCounts: [Int] = Array(repeating: 0, count: successors.count)
+        var waitCounts = Array(repeating: 0, count: successors.count)
         for later in successors.joined() { waitCounts[later] += 1 }
-        var free: [Int] = waitCounts.indices.filter { waitCounts[$0] == 0 }
+        var free = waitCounts.indices.filter { waitCounts[$0] == 0 }
         while let next = free.popLast() {
             for later in successors[next] {
                 waitCounts[later] -= 1

@@ -41,14 +41,14 @@ struct BackupCheck {
     func problem(_ environment: StorageEnvironment, path: (_ shard: String) -> String) throws -> String? {
         var histories: [String: History] = [:]
         for copy in copies {
-            let name: String = copy.name
-            let history: History = try history(of: copy.name, through: copy.cut, copy.added)
+            let name = copy.name
+            let history = try history(of: copy.name, through: copy.cut, copy.added)
             let contents = try TableContents(path: path(name), vfs: environment.vfs ?? "")
             guard contents.appliedUpTo == copy.slot else { return "backups: \(name) is at slot \(contents.appliedUpTo), not \(copy.slot)" }
             if let problem = contents.problems(history.table).first { return "backups: \(name): \(problem)" }
             // The only shard of a cluster is copied as it is.
             guard copies.count > 1 else { return nil }
-            let parts: [OpenTransaction] = try BackupTable(path: path(name), environment: environment).openTransactions()
+            let parts = try BackupTable(path: path(name), environment: environment).openTransactions()
             guard parts.isEmpty, history.table.machine.deferred.isIdle else { return "backups: \(name) has locks or unfinished commands" }
             guard copy.cut >= chosenBefore[ordinal(name)] else {
                 return "backups: \(name) ends at slot \(copy.cut), and \(chosenBefore[ordinal(name)]) were applied before the backup"
@@ -69,15 +69,15 @@ struct BackupCheck {
         var transfers: [String: KeyTransfers] = [:]
         for copy in copies { transfers[copy.name] = try history(of: copy.name, through: copy.cut, []).table.machine.transfers }
         for stretch in cluster.history.stretches {
-            let key: [UInt8] = stretch.keys.lower
+            let key = stretch.keys.lower
             let way: [(name: String, transfers: KeyTransfers)] = stretch.holders.compactMap { cluster.history[$0]?.name }.compactMap {
                 name in
                 transfers[name].flatMap { $0.incoming == nil ? nil : (name, $0) }
             }
             // No keys move below the feature level that has key ranges.
             guard way.first?.transfers.hasReceived(KeyBounds(stretch.keys)) == true else { continue }
-            let holders: [String] = way.map(\.name).filter { ranges[$0]?.contains { $0.contains(key) } ?? false }
-            let last: String? = way.last { $0.transfers.hasReceived(KeyBounds(stretch.keys)) }?.name
+            let holders = way.map(\.name).filter { ranges[$0]?.contains { $0.contains(key) } ?? false }
+            let last = way.last { $0.transfers.hasReceived(KeyBounds(stretch.keys)) }?.name
             guard holders != [last] else { continue }
             return "backups: the keys '\(stretch.keys.text)' come from \(holders), and have got as far as \(last ?? "")"
         }
@@ -86,8 +86,8 @@ struct BackupCheck {
 
     private func problem(in shard: String, _ histories: [String: History]) -> String? {
         for (id, part) in histories[shard]?.prepared.sorted(by: { $0.key < $1.key }) ?? [] {
-            let all: [String] = part.participants.map(\.shard)
-            let committed: [String] = all.filter { histories[$0]?.committed.contains(id) ?? false }
+            let all = part.participants.map(\.shard)
+            let committed = all.filter { histories[$0]?.committed.contains(id) ?? false }
             guard committed.count < all.count else { continue }
             if !committed.isEmpty { return "backups: transaction \(id) of \(all) is only in \(committed)" }
             // If all participants had prepared it before the backup, its client may already have been answered.
@@ -100,7 +100,7 @@ struct BackupCheck {
     }
 
     private func history(of shard: String, through cut: Slot, _ added: [SlottedEntry]) throws -> History {
-        let log: ChosenLog = simulation.chosen[ordinal(shard)]
+        let log = simulation.chosen[ordinal(shard)]
         var table = ReferenceTable()
         var history = History()
         for (index, entry) in (log.entries.prefix(Int(cut.rawValue)) + added.map(\.entry)).enumerated() {

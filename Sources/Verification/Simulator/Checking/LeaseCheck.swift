@@ -64,7 +64,7 @@ struct LeaseCheck {
         switch message {
         case .heartbeatReply(let message):
             let known = grants[node]
-            let endsAt: Int64 = machineBegun[message.ballot, default: 0] + (message.sentAt + asked[node, default: lease]).nanoseconds
+            let endsAt = machineBegun[message.ballot, default: 0] + (message.sentAt + asked[node, default: lease]).nanoseconds
             let grant = Grant(ballot: message.ballot, endsAt: endsAt, granter: granter)
             if known.map({ $0.ballot < grant.ballot || ($0.ballot == grant.ballot && $0.endsAt < grant.endsAt) }) ?? true {
                 grants[node] = grant
@@ -115,8 +115,8 @@ struct LeaseCheck {
         guard !releasedBallots.contains(ballot), let configuration else { return nil }
         if let promise = sentPromises[ballot.node], promise > ballot { return "\(holds), whose leader has promised \(promise)" }
         // Granters allow for the slowest clock, and the holder's clock may be that much slower than the leader's.
-        let moment: Instant = now - (Settings().grantSpan(for: lease) - lease)
-        let others: Int = granters(of: ballot, configuration, at: moment).count { $0 != node }
+        let moment = now - (Settings().grantSpan(for: lease) - lease)
+        let others = granters(of: ballot, configuration, at: moment).count { $0 != node }
         return others + 2 >= configuration.majority ? nil : "\(holds), and only \(others) others grant its leader a lease"
     }
 
@@ -129,7 +129,7 @@ struct LeaseCheck {
     /// Checks a leader that relies on its lease, under this configuration.
     func holds(_ ballot: Ballot, _ configuration: Configuration?, at now: Instant) -> String? {
         if elected > ballot { return "leases: \(ballot.node) holds one under \(ballot), and \(elected) leads" }
-        let granters: Int = granters(of: ballot, configuration, at: now).count
+        let granters = granters(of: ballot, configuration, at: now).count
         if let configuration, granters + 1 >= configuration.majority { return nil }
         return "leases: \(ballot.node) takes its lease under \(ballot) to hold, and only \(granters) others still grant it"
     }

@@ -34,9 +34,9 @@ extension Simulation {
         let others: [(server: ShardServer, report: ShardReport)] = nodes.filter { $0.id != first }.compactMap { node in
             node.process?.shards[ordinal].openServer.map { ($0, $0.report) }
         }
-        let applied: Slot = chosen[ordinal].lastSlot
+        let applied = chosen[ordinal].lastSlot
         freshness[ordinal].shows(former.next...applied, at: now)
-        let shown: Slot = others.reduce(applied) { max($0, $1.report.chosenUpTo) }
+        let shown = others.reduce(applied) { max($0, $1.report.chosenUpTo) }
         for (server, report) in others {
             checkLease(ordinal, of: server, report, shown: shown)
             if report.role == .leader, report.chosenUpTo < applied, report.lastPossiblyChosenSlot >= applied {
@@ -49,12 +49,12 @@ extension Simulation {
     func horizonProblem(_ message: Message, of server: ShardServer, shard ordinal: Int) -> String? {
         switch message {
         case .mark(let mark):
-            let report: ShardReport = server.report
+            let report = server.report
             guard report.role == .leader else { return nil }
             if report.lastPossiblyChosenSlot < mark.upTo {
                 return "horizons: slot \(mark.upTo) is marked, and reads wait only for \(report.lastPossiblyChosenSlot)"
             }
-            let isChanging: Bool = hasOpenConfiguration(ordinal, at: mark.ballot.node, report, through: mark.upTo)
+            let isChanging = hasOpenConfiguration(ordinal, at: mark.ballot.node, report, through: mark.upTo)
             return isChanging ? "horizons: the mark of slot \(mark.upTo) covers a change of members" : nil
         case .heartbeat(let heartbeat) where heartbeat.answeredProbe != nil && heartbeat.horizon < chosen[ordinal].lastSlot:
             guard areLeasesSafe, server.report.holdsLeaderLease else { return nil }

@@ -151,7 +151,7 @@ final class Workload {
     /// other reads seldom hit.
     private func readElsewhere(after request: ClientRequest, _ client: Client, at node: SimulatedNode) {
         guard simulation.options.aimsAtDistance, isWanted(.readElsewhere), client.random.isTrue(perMille: 400) else { return }
-        let other: SimulatedNode = client.random.pick(simulation.nodes.filter { $0 !== node })
+        let other = client.random.pick(simulation.nodes.filter { $0 !== node })
         simulation.after(client.random.span(1...50)) { [self] in
             if !isOver { simulation.ask(ClientRequest(input: .get, key: request.key, isPair: request.isPair), at: other) }
         }

@@ -20,8 +20,8 @@ struct ClockPauses {
         simulation.clocksKeptBoundSince = .distantFuture
         simulation.after(Self.interval) { [self] in
             guard isActive else { return }
-            let leader: SimulatedNode? = simulation.leader(ofShard: 0)
-            let holder: SimulatedNode? = leader?.process?.shards[0].server.report.readLeaseHolders.first.map(simulation.node)
+            let leader = simulation.leader(ofShard: 0)
+            let holder = leader?.process?.shards[0].server.report.readLeaseHolders.first.map(simulation.node)
             if let node = holder ?? leader, let process = node.process { pause(node, process) }
             begin()
         }

@@ -7,10 +7,10 @@ import DecreeVirtualWorld
 extension Simulation {
     func switchReads(within load: TimeSpan) {
         var random = SeededRandom(seed: options.seed, .readModes)
-        var time: TimeSpan = random.milliseconds(0...1_000)
+        var time = random.milliseconds(0...1_000)
         while time < load {
             let reads: ReadMode = .drawn(&random)
-            let ordinals: [Int] = random.isTrue(perMille: 500) ? Array(cluster.shards.indices) : [random.below(cluster.shards.count)]
+            let ordinals = random.isTrue(perMille: 500) ? Array(cluster.shards.indices) : [random.below(cluster.shards.count)]
             for node in nodes {
                 after(time + random.milliseconds(0...random.pick([5, 100, 1_500]))) {
                     for ordinal in ordinals { node.use(reads, inShard: ordinal) }
@@ -27,7 +27,7 @@ extension ReadMode {
 
 extension SimulatedNode {
     func settings(ofShard ordinal: Int) -> ClusterSettings {
-        var settings: ClusterSettings = simulation.cluster.settings
+        var settings = simulation.cluster.settings
         settings.reads = reads[ordinal] ?? settings.reads
         return settings
     }
@@ -36,7 +36,7 @@ extension SimulatedNode {
         reads[ordinal] = mode
         process?.perform { [unowned self] in
             guard let shard = process?.shards[ordinal], shard.server.settings.cluster != settings(ofShard: ordinal) else { return }
-            let former: ShardServer.Settings = shard.server.settings
+            let former = shard.server.settings
             simulation.note("\(shard.label) switches to reads: \(settings(ofShard: ordinal).reads)")
             simulation.count("reads switched")
             shard.server.updateSettings(

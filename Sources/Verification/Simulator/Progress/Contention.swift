@@ -19,17 +19,17 @@ final class Contention {
     init(_ check: ProgressCheck) { self.check = check }
 
     func run(milliseconds: Int) throws {
-        let director: Program = check.director
-        let end: Instant = director.now + .milliseconds(Int64(milliseconds))
+        let director = check.director
+        let end = director.now + .milliseconds(Int64(milliseconds))
         for node in check.nodes { startClients(at: node, until: end) }
         try director.sleep { director.now >= end + .milliseconds(100) && director.run.requestsInFlight == 0 }
         let connection = ClientConnection(director)
         for round in 1...2 {
-            let checksums: [Int?] = try connection.demand(Request(script: Self.walk, keys: ["b:queue"]), by: director)
+            let checksums = try connection.demand(Request(script: Self.walk, keys: ["b:queue"]), by: director)
             try director.expect(checksums == [150 * round], "progress: the script's sum is \(checksums) in round \(round)")
         }
         try pollAndProduce(connection)
-        let counts: [Int?] = try connection.demand(Request(["GET", "a:hot"]), by: director)
+        let counts = try connection.demand(Request(["GET", "a:hot"]), by: director)
         try director.expect(counts == [incrementCount], "progress: \(incrementCount) increments have made \(counts)")
         let versions: [Int?] = try ["a", "b", "c"].flatMap {
             try connection.demand(Request(keyless: ["FCALL", "version", "1", $0]), by: director)
@@ -40,7 +40,7 @@ final class Contention {
     /// Workers poll an empty queue with a script, which therefore counts as read-only. When jobs come, the workers must not starve the
     /// producer.
     private func pollAndProduce(_ connection: ClientConnection) throws {
-        let director: Program = check.director
+        let director = check.director
         check.repeating("worker", count: 30, at: check.nodes[0], until: director.now + check.promptly * 4) { program, connection, _ in
             try connection.demand(Request(script: Self.take, keys: ["a:jobs", "c:taken"]), by: program)
         }
@@ -66,7 +66,7 @@ final class Contention {
             }
         }
         check.repeating("pipeline", at: node, until: end) { [self] program, connection, number in
-            let own: String = "a:own:\(node.id)"
+            let own = "a:own:\(node.id)"
             let script = Request(script: Self.copy, keys: ["a:hot"], [own])
             let values: [Int?] = try connection.demand(
                 Request(["SET", own, "\(number)"]), script, Request(["SET", own, "0"]), by: program)
@@ -75,14 +75,14 @@ final class Contention {
         }
         check.repeating("reader", count: 12, at: node, until: end) { [check] program, connection, number in
             // The first calls of a script show that it only reads. A simulated node has one thread for all scripts.
-            let limit: TimeSpan = check.promptly * (number == 1 ? 4 : 2)
+            let limit = check.promptly * (number == 1 ? 4 : 2)
             try connection.demand(Request(script: Self.sum, keys: ["b", "c"]), within: limit, by: program)
         }
         check.repeating("bystander", at: node, until: end) { [check] program, connection, _ in
             try connection.demand(Request(["SET", "a:other:\(node.id)", "1"]), within: check.promptly, by: program)
         }
         check.director.run.startClient("loader", count: 8) { program in
-            let source: String = "#!lua name=raced\nredis.register_function('version', function() return \(node.id.rawValue) end)"
+            let source = "#!lua name=raced\nredis.register_function('version', function() return \(node.id.rawValue) end)"
             try ClientConnection(program, at: node).demand(Request(keyless: ["FUNCTION", "LOAD", "REPLACE", source]), by: program)
         }
     }

@@ -12,9 +12,9 @@ struct DeepPipelines {
 
     func run(milliseconds: Int) throws {
         for node in check.nodes { try sendMixed(at: node) }
-        let end: Instant = check.director.now + .milliseconds(Int64(milliseconds))
+        let end = check.director.now + .milliseconds(Int64(milliseconds))
         for (index, node) in check.nodes.enumerated() {
-            let keys: [String] = [Self.keys[index % 2], "c:\(index % 2)"]
+            let keys = [Self.keys[index % 2], "c:\(index % 2)"]
             check.repeating("transaction", at: node, until: end) { program, connection, _ in
                 try connection.demand(Request(.transaction, keys: keys, keys.map { ["INCR", $0] }), by: program)
             }
@@ -30,10 +30,10 @@ struct DeepPipelines {
     private func sendMixed(at node: SimulatedNode) throws {
         let connection = ClientConnection(check.director, at: node)
         for write in [Self.scripts[0], Request(["INCR", "a:hot"])] {
-            let first: Int = try connection.demand(write, by: check.director)[0] ?? 0
-            let requests: [Request] = (0..<30).flatMap { _ in [write, Request(["GET", "a:hot"])] }
+            let first = try connection.demand(write, by: check.director)[0] ?? 0
+            let requests = (0..<30).flatMap { _ in [write, Request(["GET", "a:hot"])] }
             // A node without a table sends this in three parts of two round trips, with a read between them.
-            let counts: [Int?] = try connection.demand(requests, within: check.promptly * 3, by: check.director)
+            let counts = try connection.demand(requests, within: check.promptly * 3, by: check.director)
             try check.director.expect(counts == requests.indices.map { first + 1 + $0 / 2 }, "order: a pipeline counts \(counts)")
         }
     }

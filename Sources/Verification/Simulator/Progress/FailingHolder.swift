@@ -14,9 +14,9 @@ struct FailingHolder {
         guard let leader = simulation.leader(ofShard: 0), let id = leader.process?.shards[0].server.report.readLeaseHolders.first else {
             try director.fail("progress: all is well, and no follower has a read lease\(simulation.views)")
         }
-        let holder: SimulatedNode = simulation.node(id)
+        let holder = simulation.node(id)
         try readWithoutLeader(at: holder)
-        let links: [Link] = Link.between(id, check.nodes.map(\.id))
+        let links = Link.between(id, check.nodes.map(\.id))
         simulation.after(director.random.milliseconds(0...500)) { [simulation] in
             switch simulation.options.seed % 3 {
             case 0: holder.stop(power: true)
@@ -24,7 +24,7 @@ struct FailingHolder {
             default: simulation.network.cut(links, .entries)
             }
         }
-        let pauses: [TimeSpan] = try pausesOfWrites(at: leader, until: director.now + .milliseconds(Int64(milliseconds)))
+        let pauses = try pausesOfWrites(at: leader, until: director.now + .milliseconds(Int64(milliseconds)))
         try director.expect(
             pauses.count <= 1 && pauses.allSatisfy { $0 <= Settings().lease * 2 },
             "progress: a holder fails, and writes pause for \(pauses.map { Int($0.milliseconds) }) ms")
@@ -39,7 +39,7 @@ struct FailingHolder {
         let connection = ClientConnection(director, at: node)
         var pauses: [TimeSpan] = []
         while director.now < end {
-            let due: Instant = director.now + check.roundTrip
+            let due = director.now + check.roundTrip
             try connection.demand(Request(["INCR", "a"]), by: director)
             if director.now > due + .milliseconds(100) { pauses.append(director.now - due) }
             try director.sleep(.milliseconds(20))

@@ -14,16 +14,16 @@ struct Fairness {
     func run(milliseconds: Int) throws {
         let setup = ClientConnection(check.director, at: check.nodes[0])
         for key in ["a:greedy", "a:modest"] { try setup.demand(Request(["RPUSH", key] + Self.elements), by: check.director) }
-        let end: Instant = check.director.now + .milliseconds(Int64(milliseconds))
+        let end = check.director.now + .milliseconds(Int64(milliseconds))
         for (index, node) in check.nodes.enumerated() {
-            let costly: Request = Self.costlyRequests(of: "a:greedy", counting: "a:greedy:\(index)")[index % 3]
+            let costly = Self.costlyRequests(of: "a:greedy", counting: "a:greedy:\(index)")[index % 3]
             check.repeating("greedy", at: node, until: end) { program, connection, _ in
                 // The greedy client's own commands may time out. The counts show whether the others have kept their order.
-                let counts: [Int] = try connection.send(Array(repeating: costly, count: Self.depth)).compactMap(\.value.number)
+                let counts = try connection.send(Array(repeating: costly, count: Self.depth)).compactMap(\.value.number)
                 try program.expect(zip(counts, counts.dropFirst()).allSatisfy { $0 < $1 }, "order: a pipeline counts \(counts)")
             }
             check.repeating("modest", at: node, until: end) { program, connection, _ in
-                let own: String = "a:modest:\(index)"
+                let own = "a:modest:\(index)"
                 for request in [Request(["INCR", own]), Request(["GET", own])] {
                     try connection.demand(request, within: check.promptly, by: program)
                 }

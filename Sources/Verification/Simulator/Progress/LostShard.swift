@@ -19,21 +19,21 @@ struct LostShard {
     init(_ check: ProgressCheck) { self.check = check }
 
     func run(milliseconds: Int) throws {
-        let director: Program = check.director
-        let simulation: Simulation = director.simulation
+        let director = check.director
+        let simulation = director.simulation
         let connection = ClientConnection(director, at: check.nodes[0])
-        let windows: [String] = (0..<6).map { "a:window:\($0)" }
-        let words: [String] = (["a:locked"] + windows).flatMap { [$0, "0"] }
+        let windows = (0..<6).map { "a:window:\($0)" }
+        let words = (["a:locked"] + windows).flatMap { [$0, "0"] }
         try connection.demand(Request(keyless: ["MSETEX", "\(words.count / 2)"] + words + ["PX", "9000"]), by: director)
         try connection.demand(Request(keyless: ["MSET"] + (1...5).flatMap { ["b:present:\($0)", "1"] }), by: director)
         simulation.transport.lostShard = simulation.cluster.shards[2].id
         // Each node finds out that the shard is silent.
         for node in check.nodes {
-            let key: String = node === check.nodes[0] ? "a:locked" : "a:locked:\(node.id)"
+            let key = node === check.nodes[0] ? "a:locked" : "a:locked:\(node.id)"
             director.run.startClient("victim") { _ = try ClientConnection($0, at: node).send(Self.increments(of: key, "c")) }
         }
         try director.sleep(simulation.cluster.settings.requestTimeout + .milliseconds(1000))
-        let end: Instant = director.now + .milliseconds(Int64(milliseconds))
+        let end = director.now + .milliseconds(Int64(milliseconds))
         for node in check.nodes { startClients(at: node, until: end) }
         check.repeating("cache", at: check.nodes[2], until: end) { program, connection, _ in
             try connection.demand(Request(script: Self.lookUp, keys: ["a"]), by: program)
@@ -53,7 +53,7 @@ struct LostShard {
     }
 
     private func startClients(at node: SimulatedNode, until end: Instant) {
-        let total: String = "a:total:\(node.id)"
+        let total = "a:total:\(node.id)"
         check.repeating("unlucky transaction", at: node, until: end) { _, connection, _ in
             _ = try connection.send(Self.increments(of: total, "c:user"))
         }

@@ -45,10 +45,10 @@ extension ClientConnection {
     }
 
     func demand(_ requests: [Request], within limit: TimeSpan?, by program: Program) throws -> [Int?] {
-        let responses: [Response] = try send(requests)
+        let responses = try send(requests)
         for response in responses {
             try program.expect(response.isDone, "progress: a command gets \(response.error ?? "no answer")")
-            let time: TimeSpan = response.answeredAt - response.sentAt
+            let time = response.answeredAt - response.sentAt
             try program.expect(time <= limit ?? time, "progress: a command waits for others, \(Int(time.milliseconds)) ms")
         }
         return responses.map(\.value.number)

@@ -10,7 +10,7 @@ struct RemovedCandidates {
     let director: Program
 
     func run() throws {
-        let simulation: Simulation = director.simulation
+        let simulation = director.simulation
         director.run.startClient("operator") { try Operator($0).run() }
         try director.sleep {
             for node in simulation.nodes where node.epoch == 1 { node.missesMapUntil = director.now + .milliseconds(2_000) }
@@ -18,7 +18,7 @@ struct RemovedCandidates {
         }
         simulation.transport.lostShard = simulation.cluster.shards[Self.ordinal].id
         // Pause the leader: the heartbeats between nodes would otherwise keep the group quiescent.
-        let leader: NodeProcess? = simulation.leader(ofShard: Self.ordinal)?.process
+        let leader = simulation.leader(ofShard: Self.ordinal)?.process
         leader?.pause()
         try director.sleep(.milliseconds(700))
         leader?.resume()

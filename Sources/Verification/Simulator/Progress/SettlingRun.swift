@@ -37,8 +37,8 @@ final class SettlingRun {
         simulation.nodes[0].process?.pause()
         simulation.after(.milliseconds(2_000)) { [unowned simulation] in simulation.nodes[0].process?.resume() }
         _ = write(for: Self.settlingTime)
-        let start: Instant = simulation.now
-        let calls: [Int] = write(for: Self.watchedTime)
+        let start = simulation.now
+        let calls = write(for: Self.watchedTime)
         simulation.run(for: simulation.cluster.settings.requestTimeout)
         if simulation.violations.isEmpty, let problem = problem(since: start, calls) { simulation.fail(problem) }
         simulation.isUnderLoad = false
@@ -60,11 +60,11 @@ final class SettlingRun {
 
     /// Writes to one shard after the other, at the second node. Returns the calls.
     private func write(for span: TimeSpan) -> [Int] {
-        let end: Instant = simulation.now + span
+        let end = simulation.now + span
         let (pause, length): (Int64, Int) = handicap == .thinLink ? (100, 1_600) : (handicap == .farLeader ? 2_500 : 800, 0)
         var calls: [Int] = []
         while simulation.violations.isEmpty, simulation.now < end {
-            let number: Int = simulation.calls.count
+            let number = simulation.calls.count
             let key = "\(simulation.letter(ofShard: number % handicap.shardCount)):\(number % 20)"
             let request = ClientRequest(input: .set("s\(number)" + String(repeating: ".", count: length)), key: key)
             if let call = simulation.ask(request, at: simulation.nodes[1]) { calls.append(call) }
@@ -75,7 +75,7 @@ final class SettlingRun {
 
     private func problem(since start: Instant, _ calls: [Int]) -> String? {
         if let problem = simulation.leadership.problem(since: start, allowing: 0, simulation) { return problem }
-        let failedCount: Int = calls.count { if case .outcome? = simulation.calls[$0].reply { false } else { true } }
+        let failedCount = calls.count { if case .outcome? = simulation.calls[$0].reply { false } else { true } }
         if failedCount > 0 { return "leadership: \(failedCount) of \(calls.count) writes fail long after the last fault" }
         let displaced = simulation.cluster.shards.enumerated().first { simulation.leader(ofShard: $0)?.id != $1.preferredLeader }
         return displaced.map { "leadership: \($1.name) has not returned to its preferred leader" }

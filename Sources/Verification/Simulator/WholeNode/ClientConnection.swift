@@ -65,7 +65,7 @@ final class ClientConnection {
         }
         let sentAt = program.now
         let surroundings = requests.map(surroundings)
-        let epoch: Int? = node?.process?.host?.mapDriver.routedEpoch
+        let epoch = node?.process?.host?.mapDriver.routedEpoch
         let sent = requests.map { $0.sent(hash: program.run.scriptHash ?? "") }
         let written = zip(requests, sent).map { request, commands in commands.flatMap(request.bytes) }
         for bytes in spacing == nil ? [Array(written.joined())] : written {
@@ -78,7 +78,7 @@ final class ClientConnection {
             let replies = try read(sent[index].count, socket) { "\(text(of: request))" }
             let response = try response(to: request, replies, sentAt: sentAt)
             // A node with the newest map knows every shard that a key may be in. A script may use other keys than it names.
-            let isLost: Bool = response.error?.hasPrefix("TRYAGAIN") == true && request.way == .plain && request.keys.count == 1
+            let isLost = response.error?.hasPrefix("TRYAGAIN") == true && request.way == .plain && request.keys.count == 1
             try program.expect(
                 !isLost || epoch != program.run.epoch || !Set(request.allFeatures).isDisjoint(with: [.script, .function, .computed]),
                 "routes: \(text(of: request)) is sent to a shard that does not have its key")

@@ -56,7 +56,7 @@ struct ClusterPlan {
         var random = SeededRandom(seed: options.seed, .plan)
         let nodeCount = random.pick([3, 3, 3, 4, 4, 5])
         let shardCount = random.pick([1, 2, 2, 3, 3, 3, 4])
-        let isFixed: Bool = options.scenario?.checksProgress == true
+        let isFixed = options.scenario?.checksProgress == true
         var drawn = options
         drawn.nodeCount = options.nodeCount ?? (options.scenario == .pipelines ? 4 : isFixed ? Scenario.nodeCount : nodeCount)
         drawn.shardCount = 1
@@ -116,7 +116,7 @@ struct ClusterPlan {
     private mutating func draw(joinCount: Int) {
         add(0, source: nil, families: 0..<familyCount)
         if shards.count > 1, random.isTrue(perMille: 250) {
-            let ordinal: Int = 1 + random.below(shards.count - 1)
+            let ordinal = 1 + random.below(shards.count - 1)
             add(ordinal, source: nil, families: cut(0, at: ordinal))
         }
         maps = [currentMap]
@@ -126,7 +126,7 @@ struct ClusterPlan {
         if random.isTrue(perMille: 500) { missing.shuffle(using: &random) }
         var movesLeft = base.nodes.count > 3 ? random.pick([0, 1, 1, 2]) : 0
         var restoresLeft = random.isTrue(perMille: 200) ? 1 : 0
-        var joinsLeft: Int = joinCount
+        var joinsLeft = joinCount
         while missing.count + movesLeft + restoresLeft + joinsLeft > 0 {
             let choice = random.below(missing.count + movesLeft + restoresLeft + joinsLeft)
             if choice < missing.count {
@@ -155,10 +155,10 @@ struct ClusterPlan {
         }
         addReadSwitches()
         guard joinCount > 0, random.isTrue(perMille: 400), let family = innerFamilies.randomElement(using: &random) else { return }
-        let source: Int = owner(of: family)
-        let ordinal: Int = splitAgain(at: family)
+        let source = owner(of: family)
+        let ordinal = splitAgain(at: family)
         maps.append(currentMap)
-        let families: Range<Int> = (shards[source]?.families.lowerBound ?? 0)..<(shards[ordinal]?.families.upperBound ?? 0)
+        let families = (shards[source]?.families.lowerBound ?? 0)..<(shards[ordinal]?.families.upperBound ?? 0)
         shards[source]?.families = families
         shards[ordinal]?.isRemoved = true
         maps.append(currentMap)
@@ -194,17 +194,17 @@ struct ClusterPlan {
     /// Draws a step that merges, or that follows a merge. Nil if none is possible. The families in `keeping` have yet to get their own
     /// shards.
     private mutating func join(keeping: [Int]) -> Step? {
-        let merged: [Int] = shards.indices.filter { shards[$0]?.target != nil && shards[$0]?.isRemoved == false }
+        let merged = shards.indices.filter { shards[$0]?.target != nil && shards[$0]?.isRemoved == false }
         if !merged.isEmpty, random.isTrue(perMille: 400) {
             for ordinal in merged { shards[ordinal]?.isRemoved = true }
             return .removal
         }
-        let inner: [Int] = innerFamilies.filter { !keeping.contains($0) }
+        let inner = innerFamilies.filter { !keeping.contains($0) }
         if let family = inner.randomElement(using: &random), random.isTrue(perMille: 500) {
-            let ordinal: Int = splitAgain(at: family)
+            let ordinal = splitAgain(at: family)
             return random.isTrue(perMille: 600) && merge(ordinal) ? .merge(ordinal, isNew: true) : .change(splits: [ordinal], move: nil)
         }
-        let ordinal: Int = owner(of: random.below(familyCount - 1))
+        let ordinal = owner(of: random.below(familyCount - 1))
         return merge(ordinal) ? .merge(ordinal, isNew: false) : nil
     }
 
@@ -215,7 +215,7 @@ struct ClusterPlan {
 
     /// Takes the keys from `family` on away from a shard, and returns them.
     private mutating func cut(_ ordinal: Int, at family: Int) -> Range<Int> {
-        let whole: Range<Int> = shards[ordinal]?.families ?? 0..<familyCount
+        let whole = shards[ordinal]?.families ?? 0..<familyCount
         shards[ordinal]?.families = whole.lowerBound..<family
         return family..<whole.upperBound
     }
@@ -224,7 +224,7 @@ struct ClusterPlan {
     private mutating func splitAgain(at family: Int) -> Int {
         shards.append(nil)
         witnesses.append(witnesses[0])
-        let source: Int = owner(of: family)
+        let source = owner(of: family)
         add(shards.count - 1, source: source, families: cut(source, at: family))
         return shards.count - 1
     }
@@ -232,8 +232,8 @@ struct ClusterPlan {
     /// Merges the shard into the next one. Returns false for the last shard, which has none.
     private mutating func merge(_ ordinal: Int) -> Bool {
         guard let families = shards[ordinal]?.families, families.upperBound < familyCount else { return false }
-        let target: Int = owner(of: families.upperBound)
-        let joined: Range<Int> = families.lowerBound..<(shards[target]?.families.upperBound ?? familyCount)
+        let target = owner(of: families.upperBound)
+        let joined = families.lowerBound..<(shards[target]?.families.upperBound ?? familyCount)
         shards[ordinal]?.target = target
         shards[target]?.families = joined
         return true
@@ -248,7 +248,7 @@ struct ClusterPlan {
 
     /// Adds these shards. The source of each is the current owner of its keys.
     private mutating func split(_ ordinals: [Int]) {
-        let sources: [Int] = ordinals.map(owner)
+        let sources = ordinals.map(owner)
         for (ordinal, source) in zip(ordinals, sources) { add(ordinal, source: source, families: cut(owner(of: ordinal), at: ordinal)) }
     }
 
@@ -267,8 +267,8 @@ struct ClusterPlan {
     private var currentMap: ClusterDescription {
         let descriptions = shards.indices.compactMap { ordinal -> ShardDescription? in
             guard let shard = shards[ordinal] else { return nil }
-            let lower: String = shard.families.lowerBound == 0 ? "" : Self.letter(shard.families.lowerBound)
-            let upper: String? = shard.families.upperBound == familyCount ? nil : Self.letter(shard.families.upperBound)
+            let lower = shard.families.lowerBound == 0 ? "" : Self.letter(shard.families.lowerBound)
+            let upper = shard.families.upperBound == familyCount ? nil : Self.letter(shard.families.upperBound)
             let text = lower.isEmpty && upper == nil ? "*" : "\(lower)..\(upper ?? "")"
             return ShardDescription(
                 id: Self.id(ordinal), name: "shard\(ordinal + 1)",

@@ -22,7 +22,7 @@ struct ClusterRestore {
         try admin.insist("not every node has the map") { simulation.nodes.allSatisfy { $0.epoch == whole.epoch } }
         whole.holdsClients = true
         try program.sleep { whole.requestsInFlight == 0 }
-        let files: [SimulatedBackup.File] = try backUp(map)
+        let files = try backUp(map)
         for node in simulation.nodes {
             node.isAway = true
             node.stop(power: false)
@@ -42,7 +42,7 @@ struct ClusterRestore {
 
     /// Retries until a backup has every chosen slot. The only shard of a cluster may be copied from a node that is behind.
     private func backUp(_ map: ClusterDescription) throws -> [SimulatedBackup.File] {
-        let chosen: [Slot] = map.shards.map { simulation.chosen[simulation.ordinal(of: $0.id)].lastSlot }
+        let chosen = map.shards.map { simulation.chosen[simulation.ordinal(of: $0.id)].lastSlot }
         var files: [SimulatedBackup.File] = []
         try admin.insist("decree backup fails") {
             files = try SimulatedBackup(program: program).take() ?? []
@@ -76,7 +76,7 @@ struct ClusterRestore {
         let environment = StorageEnvironment(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: nil)
         let origin = try ReplicaRestore.restore(path, to: replica, environment: environment) { node.random.next() }
         // The table is a copy of the backup, whose sessions the restore has deleted.
-        let table: String = simulation.tablePath(ofShard: simulation.ordinal(of: shard.id), generation: 1)
+        let table = simulation.tablePath(ofShard: simulation.ordinal(of: shard.id), generation: 1)
         node.fileCheck(table).hasHeld(try TableContents(path: path, vfs: vfs.name).content)
         if let peak = simulation.tablePeaks[simulation.ordinal(of: shard.id)] { node.fileCheck(table).hasHeld(peak) }
         try files.delete(path)

@@ -15,7 +15,7 @@ struct CorrectedClocks {
 
     func run(milliseconds: Int) throws {
         let connection = ClientConnection(program)
-        let keys: [String] = (0..<40).map { "\(ClusterPlan.letter($0 % program.run.plan.familyCount)):\($0)" }
+        let keys = (0..<40).map { "\(ClusterPlan.letter($0 % program.run.plan.familyCount)):\($0)" }
         var written: [Response] = []
         for key in keys { written.append(try connection.insist(Request(["SET", key, "v", "PX", "\(Self.lifetime)"]))) }
         for node in simulation.nodes { node.stampSkew -= Self.errorMilliseconds }
@@ -49,16 +49,16 @@ struct CorrectedClocks {
 
     private static func checkNewKeys(_ program: Program) throws {
         let connection = ClientConnection(program)
-        let long: String = program.run.newTag("a:long")
-        let short: String = program.run.newTag("a:short")
+        let long = program.run.newTag("a:long")
+        let short = program.run.newTag("a:short")
         // A command that may still happen later must not leave a key behind.
         try connection.insist(Request(["SET", long, "v"]))
-        let commands: [[String]] = [["PEXPIRE", long, "\(lifetime)"], ["SET", short, "v", "PX", "50"]]
-        let write: Response = try connection.send(Request(program.run.way(program, commandCount: 2), keys: [long, short], commands))
-        var isGone: Bool = false
+        let commands = [["PEXPIRE", long, "\(lifetime)"], ["SET", short, "v", "PX", "50"]]
+        let write = try connection.send(Request(program.run.way(program, commandCount: 2), keys: [long, short], commands))
+        var isGone = false
         for _ in 0..<3 where write.isDone {
             try program.sleep(milliseconds: 0...100)
-            let exists: Bool = try connection.insist(Request(["EXISTS", short], program.run.way(program))).value.number == 1
+            let exists = try connection.insist(Request(["EXISTS", short], program.run.way(program))).value.number == 1
             try program.expect(!isGone || !exists, "clocks: \(short) had expired, and is back")
             isGone = !exists
             try checkTTL(of: long, write, connection, program)
@@ -67,8 +67,8 @@ struct CorrectedClocks {
     }
 
     private static func checkTTL(of key: String, _ write: Response, _ connection: ClientConnection, _ program: Program) throws {
-        let read: Response = try connection.insist(Request(["PTTL", key], program.run.way(program)))
-        let age: Int = lifetime - (read.value.number ?? 0)
+        let read = try connection.insist(Request(["PTTL", key], program.run.way(program)))
+        let age = lifetime - (read.value.number ?? 0)
         let least = Int((read.sentAt - write.answeredAt).milliseconds) - margin
         let most = Int((read.answeredAt - write.sentAt).milliseconds) + margin
         try program.expect(least <= age && age <= most, "clocks: \(key) has used \(age) ms of its TTL, not \(least) to \(most)")

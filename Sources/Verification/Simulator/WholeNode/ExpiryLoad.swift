@@ -10,16 +10,16 @@ struct ExpiryLoad {
 
     func run(milliseconds: Int) throws {
         try program.sleep { program.run.hasNewestLevel() && program.simulation.leader(ofShard: 0) != nil }
-        let leader: SimulatedNode? = program.simulation.leader(ofShard: 0)
+        let leader = program.simulation.leader(ofShard: 0)
         for round in 0..<milliseconds / Self.intervalMilliseconds {
             program.run.startClient("writer") { writer in
-                let keys: [String] = (0..<Self.keysOfRequest).map { "a:\(round):\($0)" }
-                let command: [String] = ["MSETEX", "\(keys.count)"] + keys.flatMap { [$0, "v"] } + ["PX", "100"]
+                let keys = (0..<Self.keysOfRequest).map { "a:\(round):\($0)" }
+                let command = ["MSETEX", "\(keys.count)"] + keys.flatMap { [$0, "v"] } + ["PX", "100"]
                 try ClientConnection(writer, at: leader).insist(Request(.plain, keys: keys, [command]))
             }
             try program.sleep(.milliseconds(Int64(Self.intervalMilliseconds)))
         }
-        let count: Int = try ClientConnection(program, at: leader).insist(Request(keyless: ["DBSIZE"])).value.number ?? .max
+        let count = try ClientConnection(program, at: leader).insist(Request(keyless: ["DBSIZE"])).value.number ?? .max
         try program.expect(count <= Self.storedMax, "expiry: it falls behind, and \(count) keys are stored")
     }
 }

@@ -75,7 +75,7 @@ final class Operator {
     /// Writes the next map. Some nodes are told immediately, some find it by polling, and some miss it for a while.
     private func writeNextMap() throws {
         let epoch = whole.epoch + 1
-        let stored: ClusterMap = whole.plan.storedMap(epoch)
+        let stored = whole.plan.storedMap(epoch)
         let pairs: [SetStrings.Pair] = stored.values.sorted { $0.key < $1.key }.map {
             SetStrings.Pair(key: Array($0.key.utf8), value: Array($0.value.utf8))
         }
@@ -108,7 +108,7 @@ final class Operator {
         try apply(splits: [ordinal], until: program.now + program.random.milliseconds(0...1_500))
         var refusal: QueryError?
         try insist("the split can't be called off (\(refusal?.description ?? ""))") {
-            let status: ClusterStatus = try status()
+            let status = try status()
             refusal = try asking { removals.callOffSplits(status, ask: $0)?.error }
             return refusal?.description.contains("has its keys already") ?? true
         }

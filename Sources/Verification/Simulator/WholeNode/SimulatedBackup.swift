@@ -31,8 +31,8 @@ struct SimulatedBackup: BackupSource {
     /// Takes a backup, with one file for each shard. Nil if `decree backup` reports that it gave up, or if the cluster was restored
     /// meanwhile.
     func take() throws -> [File]? {
-        let wasRestored: Bool = program.run.isRestored
-        let chosenBefore: [Slot] = simulation.chosen.map(\.lastSlot)
+        let wasRestored = program.run.isRestored
+        let chosenBefore = simulation.chosen.map(\.lastSlot)
         let vfs = FaultVFS(name: "\(simulation.name)-backup-\(program.name)", disk: SimulatedDisk(seed: 0))
         defer { vfs.unregister() }
         do {
@@ -40,7 +40,7 @@ struct SimulatedBackup: BackupSource {
             let files = SimulatedFiles(process: vfs.process)
             try files.makeDirectory("/backup")
             let environment = StorageEnvironment(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage)
-            let endpoint: String = program.random.pick(map.nodes).client.description
+            let endpoint = program.random.pick(map.nodes).client.description
             let copies: [ShardCopies.Copy] = try ShardCopies(
                 self, try status(), endpoint: endpoint, environment: environment, path: Self.path
             ).take()
@@ -50,7 +50,7 @@ struct SimulatedBackup: BackupSource {
             guard program.run.isRestored == wasRestored, !copies.isEmpty else { return nil }
             if let problem = try check.problem(environment, path: Self.path) { try program.fail(problem) }
             return try copies.map { copy in
-                let path: String = Self.path(copy.shard.name)
+                let path = Self.path(copy.shard.name)
                 return File(copy: copy, bytes: try files.read(path, at: 0, count: Int(try files.byteCount(of: path) ?? 0)))
             }
         } catch let ended as Program.Ended {
@@ -80,9 +80,9 @@ struct SimulatedBackup: BackupSource {
     func ask(_ client: String, _ requests: RequestPipeline, seconds: Int, meanwhile: () throws -> Void, take: (Reply) throws -> Void) throws
         -> QueryError?
     {
-        var requests: RequestPipeline = requests
-        var unsent: [[String]] = requests.takeRequestsToSend()
-        let kind: String = unsent[0][2]
+        var requests = requests
+        var unsent = requests.takeRequestsToSend()
+        let kind = unsent[0][2]
         // Pause, so that transactions begin and end between two requests. The shards' snapshots and log ends are then from different
         // moments.
         if kind != "READ", !isHurried || kind != "END" { try program.sleep(milliseconds: 0...program.random.pick([0, 30, 400])) }

@@ -22,7 +22,7 @@ struct SimulatedFollower {
     private var map: ClusterDescription { program.run.plan.maps[program.run.epoch] }
 
     func run(while applying: Program) throws {
-        var count: Int = 0
+        var count = 0
         while !applying.isFinished, !program.run.isRestored {
             count += 1
             let vfs = FaultVFS(name: "\(simulation.name)-follower-\(count)", disk: SimulatedDisk(seed: 0))
@@ -45,7 +45,7 @@ struct SimulatedFollower {
     /// Follows the logs for one generation, and checks restores from it.
     private func follow(_ environment: StorageEnvironment, while applying: Program) throws {
         let source = SimulatedBackup(program: program, isHurried: true)
-        var known: ClusterDescription = map
+        var known = map
         func make(_ manifest: FollowManifest?) throws -> LogFollower {
             LogFollower(manifest, in: Self.directory, source, try source.status(), environment: environment) { status, _ in
                 // A real node returns its cluster file only if that has the same shards as the status.
@@ -55,14 +55,14 @@ struct SimulatedFollower {
                 return found
             }
         }
-        var follower: LogFollower = try make(nil)
+        var follower = try make(nil)
         try follower.copySnapshots(askingFirst: program.random.pick(map.nodes).client.description) {}
         var complete: [Slot]?
         // For each round: when it ended, and what had been applied before it.
         var rounds: [(time: UInt64, applied: [Slot])] = []
         var appliedBy: [UInt64: [Slot]] = [:]
         following: while !applying.isFinished {
-            let before: [Slot] = simulation.chosen.map(\.lastSlot)
+            let before = simulation.chosen.map(\.lastSlot)
             switch try follower.round() {
             case .current:
                 complete = before
@@ -77,7 +77,7 @@ struct SimulatedFollower {
         }
         guard let complete, !program.run.isRestored else { return }
         // The last entries of a removed shard change no key.
-        let removed: [Int] = known.removedShards.map { simulation.ordinal(of: $0.id) }
+        let removed = known.removedShards.map { simulation.ordinal(of: $0.id) }
         func needed(_ applied: [Slot]) -> [Slot] { applied.enumerated().map { removed.contains($0) ? .none : $1 } }
         try check(follower.manifest, of: known, at: .end, chosenBefore: needed(complete), environment)
         let survivors = SurvivorCheck(
@@ -86,7 +86,7 @@ struct SimulatedFollower {
         for (time, applied) in rounds.suffix(1) + rounds.prefix(1) {
             let point: RestorePoint = .until(time + EntryWriteTimes.clockSkewMillisecondsMax)
             for (name, end) in try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, environment) {
-                let least: Slot = needed(applied)[simulation.ordinal(of: ShardID(name: name))]
+                let least = needed(applied)[simulation.ordinal(of: ShardID(name: name))]
                 try program.expect(end >= least, "instants: \(point) ends \(name) at \(end), and \(least) was applied before")
             }
         }
@@ -106,9 +106,9 @@ struct SimulatedFollower {
     /// Truncates some logs, as in a copy of the directory that was taken while they grew.
     private func shortenLogs(_ files: any StorageFileSystem) throws {
         for name in try files.names(in: Self.directory).sorted() where name.hasSuffix(".log") && program.random.isTrue(perMille: 300) {
-            let path: String = "\(Self.directory)/\(name)"
+            let path = "\(Self.directory)/\(name)"
             let byteCount = Int(try files.byteCount(of: path) ?? 0)
-            let bytes: [UInt8] = try files.read(path, at: 0, count: Int.random(in: 0...byteCount, using: &program.random))
+            let bytes = try files.read(path, at: 0, count: Int.random(in: 0...byteCount, using: &program.random))
             try files.delete(path)
             if !bytes.isEmpty { try files.write(bytes, to: path, at: 0) }
         }
@@ -121,7 +121,7 @@ struct SimulatedFollower {
         var moves: [RestorePoint] = []
         var flushes: [RestorePoint] = []
         for shard in manifest.shards {
-            let entries: [Entry?] = simulation.chosen[simulation.ordinal(of: ShardID(name: shard.name))].entries
+            let entries = simulation.chosen[simulation.ordinal(of: ShardID(name: shard.name))].entries
             for slot in shard.slot..<min(shard.end, UInt64(entries.count)) {
                 guard case .command(let bytes)? = entries[Int(slot)]?.content else { continue }
                 let point: RestorePoint = .before(CommandName(shard: shard.name, Slot(slot + 1)))
@@ -153,7 +153,7 @@ struct SimulatedFollower {
             return
         }
         for shard in manifest.shards {
-            let parts: [Int] = entries(shard.name).prefix(Int(shard.end)).enumerated().filter { Self.preparedFlush($1) == id }.map(\.offset)
+            let parts = entries(shard.name).prefix(Int(shard.end)).enumerated().filter { Self.preparedFlush($1) == id }.map(\.offset)
             guard let end = rewind.ends[shard.name], parts.first ?? -1 >= shard.slot else { continue }
             try program.expect(parts.contains(Int(end.rawValue)), "instants: \(point) ends \(shard.name) at \(end), and not at the flush")
         }

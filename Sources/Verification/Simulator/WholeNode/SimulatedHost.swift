@@ -23,8 +23,8 @@ final class SimulatedHost {
         self.process = process
         simulation = process.simulation
         front = SimulatedGateway(process)
-        let node: NodeID = process.node.id
-        let map: ClusterDescription = process.simulation.map(at: node)
+        let node = process.node.id
+        let map = process.simulation.map(at: node)
         table = GroupTable(NodeGroups(map, LoopPlacement(count: 1, map, node: node)), loopIndex: 0)
         replicas = SimulatedReplicas(process, table: table, front: front)
         shards = ShardHost(

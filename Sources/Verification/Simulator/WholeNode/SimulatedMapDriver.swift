@@ -61,7 +61,7 @@ final class SimulatedMapDriver {
     }
 
     private func follow(_ map: ClusterMap) {
-        let epoch: Int = map.epoch - ClusterMap.firstEpoch
+        let epoch = map.epoch - ClusterMap.firstEpoch
         guard map == plan.storedMap(epoch) else { return simulation.fail("map: \(node.id) reads rows that epoch \(epoch) does not have") }
         guard case .adopt = MapUpdate(map, atEpoch: node.epoch + ClusterMap.firstEpoch) else { return followNext() }
         do throws(ExitFailure) {
@@ -84,7 +84,7 @@ final class SimulatedMapDriver {
     /// Runs the adoption's steps from `index` on. It pauses between them, so that commands and messages can arrive.
     private func carryOut(_ adoption: MapAdoption, from index: Int) {
         guard index < adoption.steps.count else { return followNext() }
-        let pause: TimeSpan = node.random.span(1...500)
+        let pause = node.random.span(1...500)
         let next: () -> Void = { [weak self] in self?.after(pause) { $0.carryOut(adoption, from: index + 1) } }
         switch adoption.steps[index] {
         case .prepare:
@@ -107,9 +107,9 @@ extension ClusterPlan {
     /// What the map's group holds at an epoch of the plan. The rows differ where the maps do, but they are not a real cluster file: a node
     /// takes the description from the plan.
     func storedMap(_ epoch: Int) -> ClusterMap {
-        let map: ClusterDescription = maps[epoch]
-        let shards: [ShardDescription] = map.shards + map.removedShards
-        var values: [String: String] = ["shards": shards.map(\.name).joined(separator: " ")]
+        let map = maps[epoch]
+        let shards = map.shards + map.removedShards
+        var values = ["shards": shards.map(\.name).joined(separator: " ")]
         for shard in shards {
             values["shards/\(shard.name)"] = shard.isRemoved ? "removed" : "\(shard.keys.text) \(map.nodes(of: shard))"
         }

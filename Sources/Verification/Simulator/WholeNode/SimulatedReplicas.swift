@@ -67,7 +67,7 @@ extension SimulatedReplicas: HostPort {
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void) {
         afterDiskDelay { [weak self] in
             guard let self else { return }
-            let shard: ShardProcess = shardProcess(of: groups.all[ordinal])
+            let shard = shardProcess(of: groups.all[ordinal])
             if isWitness != shard.isWitness { shard.check("witnesses: a new replica gets the wrong role") }
             if node.createReplica({ () throws(StorageError) in try process.open(shard.ordinal) }) { completion(.success(())) }
         }
@@ -83,7 +83,7 @@ extension SimulatedReplicas: HostPort {
     }
 
     func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (ReopeningResult) -> Void) {
-        let shard: ShardProcess = shardProcess(of: groups.all[ordinal])
+        let shard = shardProcess(of: groups.all[ordinal])
         simulation.count("replica reopened")
         if node.createReplica({ () throws(StorageError) in try process.open(shard.ordinal) }) { completion(.opened) }
     }

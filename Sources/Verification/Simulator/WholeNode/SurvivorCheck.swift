@@ -21,14 +21,14 @@ struct SurvivorCheck {
     }
 
     private func problem(withOldCopyAt index: Int) throws -> String? {
-        var old: FollowManifest = manifest
+        var old = manifest
         old.shards[index].end = old.shards[index].slot
-        let copies: [LoggedShard] = try shards(of: old)
+        let copies = try shards(of: old)
         guard try copies[index].table.keyTransfers().merge == nil, let with = try restore(copies) else { return nil }
-        let cuts: [BackupCheck.Copy] = with.cut.sorted { $0.key < $1.key }.map { BackupCheck.Copy(name: $0, cut: Slot($1), added: []) }
+        let cuts = with.cut.sorted { $0.key < $1.key }.map { BackupCheck.Copy(name: $0, cut: Slot($1), added: []) }
         let check = BackupCheck(simulation, cuts, chosenBefore: simulation.chosen.map { _ in .none })
         if check.hasLogs, let problem = try check.problem(ofKeys: with.keys.ranges, of: cluster) { return problem }
-        let name: String = old.shards.remove(at: index).name
+        let name = old.shards.remove(at: index).name
         guard let without = try restore(shards(of: old)), !without.absent.contains(name) else { return nil }
         simulation.count("old copy of a merged shard")
         return without.cut.filter { $1 > with.cut[$0] ?? 0 }.keys.min().map { "\($0) has fewer writes than without it" }

@@ -63,7 +63,7 @@ final class WholeNodeRun {
         startClient("loader") { [unowned self] in try loadScripts($0) }
         for workload in workloads { workload.start() }
         let applying = start("operator") { try Operator($0).run() }
-        let backingUp: [Program] = options.seed >= 10_000 && options.seed.isMultiple(of: 3) ? [startBackups(while: applying)] : []
+        let backingUp = options.seed >= 10_000 && options.seed.isMultiple(of: 3) ? [startBackups(while: applying)] : []
         faults.start()
         simulation.run(for: load)
         // A second split or a restore comes late in the plan, and would meet no fault otherwise.
@@ -183,7 +183,7 @@ final class WholeNodeRun {
     }
 
     private func knowsNewestLevel(_ node: SimulatedNode) -> Bool {
-        let members: [ShardProcess] = (node.process?.replicas ?? []).filter { simulation.isMember(node, shard: $0.ordinal) }
+        let members = (node.process?.replicas ?? []).filter { simulation.isMember(node, shard: $0.ordinal) }
         return node.isUpgraded && members.allSatisfy { $0.server.report.featureLevel == .newest }
     }
 

@@ -35,31 +35,31 @@ final class AgeingWorkload: NodeWorkload {
 
     /// One key of each of two families.
     private func newKeys(_ program: Program) -> [String] {
-        let tag: String = space.run.newTag("a")
+        let tag = space.run.newTag("a")
         return (0..<space.run.plan.familyCount).shuffled(using: &program.random).prefix(2).map { space.key(tag, family: $0) }
     }
 
     /// Sometimes cuts some of the coordinator's links for only this kind of message. Other faults seldom leave a transaction half done
     /// while its shards serve.
     private func lose(_ traffic: VirtualNetwork.Traffic, _ program: Program, _ connection: ClientConnection) {
-        let simulation: Simulation = program.simulation
+        let simulation = program.simulation
         guard let faults = simulation.faults, !faults.isOver, !faults.isCalm, let node = connection.node,
             program.random.isTrue(perMille: 250)
         else { return }
-        let links: [Link] = simulation.nodes.filter { _ in program.random.isTrue(perMille: 600) }.map { Link(from: node.id, to: $0.id) }
+        let links = simulation.nodes.filter { _ in program.random.isTrue(perMille: 600) }.map { Link(from: node.id, to: $0.id) }
         simulation.network.cut(links, traffic)
         faults.later(300...1_800) { [unowned simulation] in simulation.network.join(links, traffic) }
     }
 
     private func countAndMark(_ program: Program, _ connection: ClientConnection) throws {
-        let pair: [String] = newKeys(program)
-        let spacing: Int = 5 + program.random.below(8)
+        let pair = newKeys(program)
+        let spacing = 5 + program.random.below(8)
         let next = Round(keys: (1...Self.keyCount).map { "\(pair[0]):\($0)" }, mark: pair[1])
-        let writes: [Request] = next.keys.enumerated().map { Request(["SET", $1, "1", "PX", "\(spacing << $0)"]) }
+        let writes = next.keys.enumerated().map { Request(["SET", $1, "1", "PX", "\(spacing << $0)"]) }
         guard try connection.send(writes).allSatisfy(\.isDone) else { return }
         round = next
         lose(.prepares, program, connection)
-        let commands: [[String]] = [["EXISTS"] + next.keys, ["SET", next.mark, "1"]]
+        let commands = [["EXISTS"] + next.keys, ["SET", next.mark, "1"]]
         next.count = try connection.send(Request(.transaction, keys: next.keys + [next.mark], commands)).value.number
         round = nil
         try check(next, program)
@@ -67,7 +67,7 @@ final class AgeingWorkload: NodeWorkload {
 
     /// Reads a key just as it expires, and then `mark`. A slightly later read would wait behind the key's removal.
     private func read(_ round: Round, _ program: Program, _ connection: ClientConnection) throws {
-        let index: Int = Self.keyCount - 1 - program.random.below(4)
+        let index = Self.keyCount - 1 - program.random.below(4)
         guard let left = try connection.send(Request(["PTTL", round.keys[index]])).value.number, left > 0 else { return }
         try program.sleep(.milliseconds(Int64(left)))
         for key in [round.keys[index], round.mark] where try connection.send(Request(["EXISTS", key])).value.number != 0 { return }
@@ -81,12 +81,12 @@ final class AgeingWorkload: NodeWorkload {
     }
 
     private func setTogether(_ program: Program, _ connection: ClientConnection) throws {
-        let keys: [String] = newKeys(program)
+        let keys = newKeys(program)
         lose(.commits, program, connection)
         guard try connection.send(Request(.plain, keys: keys, [["MSET"] + keys.flatMap { [$0, "1"] }])).isDone else { return }
-        let simulation: Simulation = program.simulation
-        let answeredAt: Instant = program.now
-        let bound: TimeSpan = simulation.cluster.settings.stalenessMax
+        let simulation = program.simulation
+        let answeredAt = program.now
+        let bound = simulation.cluster.settings.stalenessMax
         try program.sleep { program.now > answeredAt + bound * 1000 / (1000 - simulation.clockErrorPerMille) }
         for node in simulation.nodes.shuffled(using: &program.random) {
             let local = ClientConnection(program, database: space.database, at: node, readsLocally: true)

@@ -33,7 +33,7 @@ enum BulkKind: CaseIterable {
     func steps(_ one: String, _ other: String, _ blocks: Blocks) -> [BulkStep] {
         let count: (Int) -> String = blocks.count
         let copy = BulkStep(["COPY", one, other], ["1"])
-        let listing: [String] = listing(one, blocks)
+        let listing = listing(one, blocks)
         switch self {
         case .list:
             return [
@@ -51,9 +51,9 @@ enum BulkKind: CaseIterable {
                 BulkStep(["SCARD", other], [count(1)]), BulkStep(listing, blocks[0..<1]),
             ]
         case .sortedSet:
-            let fill: [String] = ["ZADD", one] + blocks.pairs(0..<4)
+            let fill = ["ZADD", one] + blocks.pairs(0..<4)
             // Later reads skip what these pops have emptied, until it is filled again.
-            let pops: [[String]] = [["ZPOPMIN", one, "4"], ["ZPOPMAX", one, "4"], ["ZPOPMIN", one], ["ZPOPMAX", one]]
+            let pops = [["ZPOPMIN", one, "4"], ["ZPOPMAX", one, "4"], ["ZPOPMIN", one], ["ZPOPMAX", one]]
             return [
                 BulkStep(fill, [count(4)]), BulkStep(together: pops + [fill, listing], blocks[0..<4]),
                 BulkStep(["ZUNIONSTORE", other, "1", one], [count(4)]),
@@ -70,8 +70,8 @@ enum BulkKind: CaseIterable {
                 BulkStep(listing, blocks[1..<4]),
             ]
         case .stream:
-            let read: [String] = ["XREADGROUP", "GROUP", "g", "c", "COUNT", count(2), "STREAMS", one, ">"]
-            let entries: (Range<Int>) -> [String] = { blocks[$0].flatMap { [$0 + "-0", "f", "v"] } }
+            let read = ["XREADGROUP", "GROUP", "g", "c", "COUNT", count(2), "STREAMS", one, ">"]
+            let entries = { blocks[$0].flatMap { [$0 + "-0", "f", "v"] } }
             return [
                 BulkStep(together: blocks[0..<4].map { ["XADD", one, $0, "f", "v"] }, [count(4) + "-0"]),
                 BulkStep(["XTRIM", one, "MAXLEN", count(3)], [count(1)]), BulkStep(["XGROUP", "CREATE", one, "g", "0"], ["OK"]),

@@ -28,18 +28,18 @@ final class BulkWorkload: NodeWorkload {
     }
 
     private func playRound(_ program: Program, _ connection: ClientConnection) throws {
-        let one: String = space.newKey("one")
-        let other: String = space.newKey("other")
-        let kind: BulkKind = program.random.pick(BulkKind.allCases)
+        let one = space.newKey("one")
+        let other = space.newKey("other")
+        let kind = program.random.pick(BulkKind.allCases)
         watched = watched.suffix(2) + [(one, kind), (other, kind)]
-        var steps: [BulkStep] = kind.steps(one, other, blocks)
+        var steps = kind.steps(one, other, blocks)
         // Once the key may expire at any moment, only the other clients can check anything.
-        let expires: Bool = program.random.isTrue(perMille: 200)
+        let expires = program.random.isTrue(perMille: 200)
         if expires { steps.insert(BulkStep(["PEXPIRE", one, "\(1 + program.random.below(200))"], nil), at: 1) }
         while !steps.isEmpty {
-            let sent: [BulkStep] = Array(steps.prefix(program.random.pick([1, 1, 3, 20])))
+            let sent = Array(steps.prefix(program.random.pick([1, 1, 3, 20])))
             steps.removeFirst(sent.count)
-            let responses: [Response] = try connection.send(sent.map { request($0, key: one, program) })
+            let responses = try connection.send(sent.map { request($0, key: one, program) })
             for (step, response) in zip(sent, responses) {
                 guard response.isDone else { return }
                 if !expires { try check(step, response, program) }
@@ -53,7 +53,7 @@ final class BulkWorkload: NodeWorkload {
     }
 
     private func request(_ step: BulkStep, key: String, _ program: Program) -> Request {
-        let isPlain: Bool = step.commands.count == 1 && program.random.isTrue(perMille: 500)
+        let isPlain = step.commands.count == 1 && program.random.isTrue(perMille: 500)
         return Request(isPlain ? .plain : space.run.way(program, commandCount: step.commands.count), keys: [key], step.commands)
             .expecting("NOGROUP", "requires the key to exist", "no such key", "index out of range", "over the limit")
     }
@@ -65,13 +65,13 @@ final class BulkWorkload: NodeWorkload {
 
     /// Sorts by a pattern in a transaction. A pattern may name any key, so the leader times the transaction under a claim on all keys.
     private func sortByPattern(_ program: Program, _ connection: ClientConnection) throws {
-        let key: String = space.newKey("sorted")
-        let names: [String] = blocks[0..<2]
+        let key = space.newKey("sorted")
+        let names = blocks[0..<2]
         guard try connection.send(Request(["MSET"] + names.flatMap { [key + ":" + $0, "-" + $0] })).isDone else { return }
-        let commands: [[String]] = [["RPUSH", key] + names, ["SORT", key, "BY", key + ":*"], ["DEL", key]]
-        let response: Response = try connection.send(Request(.transaction, keys: [key], commands))
+        let commands = [["RPUSH", key] + names, ["SORT", key, "BY", key + ":*"], ["DEL", key]]
+        let response = try connection.send(Request(.transaction, keys: [key], commands))
         guard response.isDone else { return }
-        let sorted: [String] = response.values[1].words
+        let sorted = response.values[1].words
         try program.expect(sorted == names.reversed(), "steps: a transaction sorts \(key) by its weights as \(sorted)")
     }
 
@@ -84,7 +84,7 @@ final class BulkWorkload: NodeWorkload {
 
     private func look(_ program: Program, _ connection: ClientConnection) throws {
         let (key, kind): (String, BulkKind) = program.random.pick(watched)
-        let length: [String] = kind.length(key, blocks)
+        let length = kind.length(key, blocks)
         let sizes: [Int]
         switch program.random.below(5) {
         case 4: return try checkOrder(program, connection)
@@ -106,23 +106,23 @@ final class BulkWorkload: NodeWorkload {
     /// Checks that a client that has seen a pipeline's last write also finds the key that an earlier write created.
     private func checkOrder(_ program: Program, _ connection: ClientConnection) throws {
         guard let (key, mark) = marked, try connection.send(Request(["GET", mark])).value.text != nil else { return }
-        let listed: Response = try connection.send(Request(keyless: ["KEYS", key]))
+        let listed = try connection.send(Request(keyless: ["KEYS", key]))
         // An earlier command of a pipeline may be refused, and a later one carried out.
         guard listed.isDone, listed.value.words.isEmpty else { return }
         unlisted.append(key)
     }
 
     private func copyAndMark(_ source: String, _ program: Program, _ connection: ClientConnection) throws {
-        let key: String = space.newKey("kept")
-        let mark: String = space.newKey("mark")
+        let key = space.newKey("kept")
+        let mark = space.newKey("mark")
         marked = (key, mark)
-        let responses: [Response] = try connection.send([Request(["COPY", source, key]), Request(["SET", mark, "1"])])
+        let responses = try connection.send([Request(["COPY", source, key]), Request(["SET", mark, "1"])])
         if responses[0].value.number == 1 { kept.append(key) }
         try program.expect(!kept.contains(where: unlisted.contains), "steps: KEYS lacks one of \(unlisted), after a later write was seen")
     }
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
-        let connection: ClientConnection = space.connection(program, at: node)
+        let connection = space.connection(program, at: node)
         for step in finished { try check(step, connection.insist(Request(step.commands[0])), program) }
     }
 }

@@ -9,23 +9,23 @@ final class CrossShardWorkload: NodeWorkload {
         space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in
             // Each list has to stay below the smallest limits.
             guard history.count < 120 else { return }
-            let tag: String = space.run.newTag("s")
-            let chosen: [String] = keys.shuffled(using: &program.random)
-            let appended: [String] = Array(chosen.prefix(program.random.pick([0, 0, 1, 1, 2, 2, 3])))
-            let read: [String] = Array(chosen.suffix(appended.isEmpty ? program.random.pick([1, 2, 4]) : program.random.pick([0, 0, 1])))
-            let commands: [[String]] = read.map { ["LRANGE", $0, "0", "-1"] } + appended.map { ["RPUSH", $0, tag] }
+            let tag = space.run.newTag("s")
+            let chosen = keys.shuffled(using: &program.random)
+            let appended = Array(chosen.prefix(program.random.pick([0, 0, 1, 1, 2, 2, 3])))
+            let read = Array(chosen.suffix(appended.isEmpty ? program.random.pick([1, 2, 4]) : program.random.pick([0, 0, 1])))
+            let commands = read.map { ["LRANGE", $0, "0", "-1"] } + appended.map { ["RPUSH", $0, tag] }
             let way: Request.Way = commands.count == 1 ? .plain : program.random.pick([.transaction, .transaction, .crossShardScript])
             // A script may name any of its keys, or none.
-            let named: [String] = Array((read + appended).prefix(way == .crossShardScript ? program.random.below(3) : .max))
-            let response: Response = try connection.send(Request(way, keys: named, commands))
-            let seen: [String: [String]] = Dictionary(uniqueKeysWithValues: zip(read, response.values.map(\.words)))
+            let named = Array((read + appended).prefix(way == .crossShardScript ? program.random.below(3) : .max))
+            let response = try connection.send(Request(way, keys: named, commands))
+            let seen = Dictionary(uniqueKeysWithValues: zip(read, response.values.map(\.words)))
             history.add(AppendHistory.Transaction(tag: tag, appended: appended, read: seen, response: response))
         }
     }
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
-        let connection: ClientConnection = space.connection(program, at: node)
-        let lists: [[String]] = try keys.map { try connection.insist(Request(["LRANGE", $0, "0", "-1"])).value.words }
+        let connection = space.connection(program, at: node)
+        let lists = try keys.map { try connection.insist(Request(["LRANGE", $0, "0", "-1"])).value.words }
         if let problem = history.problem(with: Dictionary(uniqueKeysWithValues: zip(keys, lists))) { try program.fail(problem) }
     }
 }

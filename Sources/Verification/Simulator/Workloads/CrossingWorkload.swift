@@ -26,7 +26,7 @@ final class CrossingWorkload: NodeWorkload {
 
     /// One key of each of two families.
     private func newKeys(_ program: Program) -> [String] {
-        let tag: String = space.run.newTag("c")
+        let tag = space.run.newTag("c")
         return (0..<space.run.plan.familyCount).shuffled(using: &program.random).prefix(2).map { space.key(tag, family: $0) }
     }
 
@@ -39,31 +39,31 @@ final class CrossingWorkload: NodeWorkload {
     }
 
     private func readChain(_ program: Program, _ connection: ClientConnection) throws {
-        let keys: [String] = chain
-        let found: [Bool] = try connection.send(Request(.plain, keys: keys, [["MGET"] + keys])).value.items.map { $0.text != nil }
+        let keys = chain
+        let found = try connection.send(Request(.plain, keys: keys, [["MGET"] + keys])).value.items.map { $0.text != nil }
         try program.expect(found != [false, true], "instants: MGET finds \(keys[1]), and not \(keys[0]), which was set before it")
     }
 
     private static func setting(_ keys: [String]) -> Request { Request(.plain, keys: keys, [["MSET"] + keys.flatMap { [$0, "1"] }]) }
 
     private func setTogether(_ program: Program, _ connection: ClientConnection) throws {
-        let keys: [String] = newKeys(program)
-        let response: Response = try connection.send(Self.setting(keys))
+        let keys = newKeys(program)
+        let response = try connection.send(Self.setting(keys))
         writes.append((keys, response.fate))
         guard response.isDone, program.random.isTrue(perMille: 300) else { return }
-        let listed: Response = try connection.send(Request(keyless: ["KEYS", "?" + keys[0].dropFirst()]))
+        let listed = try connection.send(Request(keyless: ["KEYS", "?" + keys[0].dropFirst()]))
         try program.expect(!listed.isDone || Set(listed.value.words) == Set(keys), "listing: KEYS finds \(listed.value.words) of \(keys)")
     }
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
         guard space.run.hasNewestLevel() else { return }
-        let connection: ClientConnection = space.connection(program, at: node)
+        let connection = space.connection(program, at: node)
         for start in stride(from: 0, to: writes.count, by: 20) {
-            let some: ArraySlice<(keys: [String], fate: Response.Fate)> = writes.dropFirst(start).prefix(20)
-            let values: [Reply] = try connection.insist(Request(["MGET"] + some.flatMap(\.keys))).value.items
+            let some = writes.dropFirst(start).prefix(20)
+            let values = try connection.insist(Request(["MGET"] + some.flatMap(\.keys))).value.items
             for (index, (keys, fate)) in some.enumerated() {
-                let count: Int = values.dropFirst(2 * index).prefix(2).count { $0.text != nil }
-                let possible: [Int] = fate == .done ? [2] : fate == .refused ? [0] : [0, 2]
+                let count = values.dropFirst(2 * index).prefix(2).count { $0.text != nil }
+                let possible = fate == .done ? [2] : fate == .refused ? [0] : [0, 2]
                 try program.expect(possible.contains(count), "atomicity: an MSET that is \(fate) has written \(count) of \(keys)")
             }
         }
@@ -74,16 +74,16 @@ final class CrossingWorkload: NodeWorkload {
     /// Checks that a script among plain writes gets its lock. It waits for the lock, and the writes wait with it, so the transaction's
     /// decision must overtake them all. A lost message may delay the decision once, but not each time.
     private func meetLock(_ program: Program, at node: SimulatedNode) throws {
-        let connection: ClientConnection = space.connection(program, at: node)
-        var refusedCount: Int = 0
+        let connection = space.connection(program, at: node)
+        var refusedCount = 0
         for _ in 0..<8 {
-            let keys: [String] = newKeys(program)
+            let keys = newKeys(program)
             space.run.startClient(space.name) { [self] in _ = try space.connection($0, at: node).send(Self.setting(keys)) }
             try program.sleep(program.random.span(0...3_000))
             let script = Request(.script, keys: [keys[0]], [["APPEND", keys[0], "2"]])
-            let response: Response = try connection.send([Request(["SET", keys[0] + ":", "1"]), script])[1]
+            let response = try connection.send([Request(["SET", keys[0] + ":", "1"]), script])[1]
             // The prepare and the write fill a queue of two. The script is then refused immediately, without waiting for a lock.
-            let hasWaited: Bool = response.answeredAt - response.sentAt >= program.simulation.cluster.settings.requestTimeout / 20
+            let hasWaited = response.answeredAt - response.sentAt >= program.simulation.cluster.settings.requestTimeout / 20
             guard response.fate == .refused, hasWaited || program.simulation.limits.shard.queuedProposalsMax > 2 else { continue }
             refusedCount += 1
             try program.expect(refusedCount < 3, "locks: all is well, and scripts are refused while they wait for \(keys[0])")

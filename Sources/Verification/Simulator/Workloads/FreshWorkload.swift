@@ -62,7 +62,7 @@ final class FreshWorkload: NodeWorkload {
     /// Increments a counter. Some readers use `COPY`, which goes through the log, and may show a write before its own client has the reply.
     private func raiseCounter(_ program: Program) throws {
         let (key, copy): (String, String) = (space.key("counter"), space.key("copy"))
-        let far: String = space.key("absent", family: program.random.below(space.run.plan.familyCount))
+        let far = space.key("absent", family: program.random.below(space.run.plan.familyCount))
         let next = Gauge(in: space.database) { [space] reader in
             switch reader.random.below(6) {
             case 0: Request(.transaction, keys: [key, copy], [["COPY", key, copy, "REPLACE"], ["GET", copy]])
@@ -86,9 +86,9 @@ final class FreshWorkload: NodeWorkload {
 
     /// Increments two counters together. They may be in two shards, and must always be equal.
     private func raisePair(_ program: Program) throws {
-        let keys: [String] = [space.key("pair"), space.key("pair", family: (space.family + 1) % space.run.plan.familyCount)]
+        let keys = [space.key("pair"), space.key("pair", family: (space.family + 1) % space.run.plan.familyCount)]
         let next = Gauge(in: space.database) { [space] reader in
-            let order: [String] = keys.shuffled(using: &reader.random)
+            let order = keys.shuffled(using: &reader.random)
             guard reader.random.isTrue(perMille: 400) else { return Request(["GET", order[0]], space.run.way(reader)) }
             return Request(reader.random.pick([.transaction, .crossShardScript]), keys: order, order.map { ["GET", $0] })
         }
@@ -107,14 +107,14 @@ final class FreshWorkload: NodeWorkload {
 
     private func replaceLibrary(_ program: Program) throws {
         guard let version = libraryVersion.take() else { return }
-        let key: String = space.key("absent")
+        let key = space.key("absent")
         let next = Gauge(in: space.database) { _ in
             let call = Request(.plain, keys: [key], [["FCALL", "fresh", "1", key]])
             return version == 0 ? call.expecting("Function not found") : call
         }
         // A load reaches the shards one by one, and the key may move meanwhile.
         next.trustsReads = false
-        let source: String = "#!lua name=fresh\nredis.register_function('fresh', function() return \(version) end)"
+        let source = "#!lua name=fresh\nredis.register_function('fresh', function() return \(version) end)"
         try change(next, by: Request(keyless: ["FUNCTION", "LOAD", "REPLACE", source]), program) { _ in
             libraryVersion = version + 1
             return version
@@ -122,7 +122,7 @@ final class FreshWorkload: NodeWorkload {
     }
 
     private func flush(_ program: Program) throws {
-        let key: String = space.newKey("k")
+        let key = space.newKey("k")
         let next = Gauge(in: WorkloadKind.emptiedDatabase, sign: -1) { [space] in Request(["EXISTS", key], space.run.way($0)) }
         guard try ClientConnection(program, database: next.database).send(Request(["SET", key, "1"])).isDone else { return }
         try change(next, by: Request(keyless: ["FLUSHDB"]), program) { _ in 0 }
@@ -130,11 +130,11 @@ final class FreshWorkload: NodeWorkload {
 
     /// Keys expire one after the other. An entry that writes none of them may be the first to show that.
     private func expire(_ program: Program) throws {
-        let keys: [String] = (0..<6).map { _ in space.newKey("x") }
-        let other: String = space.key("other")
+        let keys = (0..<6).map { _ in space.newKey("x") }
+        let other = space.key("other")
         let next = Gauge(in: space.database, sign: -1) { [space] in Request(space.run.way($0), keys: keys, [["EXISTS"] + keys]) }
-        let spacing: Int = program.random.pick([10, 30, 60])
-        let writes: [[String]] = keys.enumerated().map { ["SET", $1, "1", "PX", "\(($0 + 1) * spacing)"] }
+        let spacing = program.random.pick([10, 30, 60])
+        let writes = keys.enumerated().map { ["SET", $1, "1", "PX", "\(($0 + 1) * spacing)"] }
         guard try space.connection(program).send(Request(.transaction, keys: keys, writes)).isDone else { return }
         for _ in 0..<3 {
             try change(next, by: Request(.transaction, keys: keys, [["INCR", other], ["EXISTS"] + keys]), program) { $0.number }
@@ -145,7 +145,7 @@ final class FreshWorkload: NodeWorkload {
     private func change(_ next: Gauge, by request: Request, _ program: Program, number: (Reply) -> Int?) throws {
         gauge = next
         isChanging = true
-        let response: Response = try ClientConnection(program, database: next.database).send(request)
+        let response = try ClientConnection(program, database: next.database).send(request)
         isChanging = false
         if let value = response.values.last.flatMap(number) { show(value * next.sign, of: next) }
     }
@@ -165,22 +165,22 @@ final class FreshWorkload: NodeWorkload {
         var connections: [Int: ClientConnection] = [:]
         // A connection that ends by itself would do so in the dictionary's order, which differs from run to run.
         defer { for database in connections.keys.sorted() { connections[database]?.close() } }
-        var knownCount: Int = 0
+        var knownCount = 0
         while program.simulation.isUnderLoad {
-            let hasNews: Bool = try program.wait(atMost: program.random.milliseconds(5...300)) { newsCount > knownCount }
+            let hasNews = try program.wait(atMost: program.random.milliseconds(5...300)) { newsCount > knownCount }
             knownCount = newsCount
             guard let gauge, hasNews || isChanging else { continue }
-            let connection: ClientConnection = connections[gauge.database] ?? ClientConnection(program, database: gauge.database, at: node)
+            let connection = connections[gauge.database] ?? ClientConnection(program, database: gauge.database, at: node)
             connections[gauge.database] = connection
             if program.random.isTrue(perMille: 80) { try findLogEnd(program, connection) } else { try read(gauge, program, connection) }
         }
     }
 
     private func read(_ gauge: Gauge, _ program: Program, _ connection: ClientConnection) throws {
-        let shown: Int = gauge.shown
-        let request: Request = gauge.read(program)
+        let shown = gauge.shown
+        let request = gauge.read(program)
         guard let reply = try connection.send(request).values.last else { return }
-        let number: Int = reply.number ?? 0
+        let number = reply.number ?? 0
         try program.expect(
             number * gauge.sign >= shown,
             "stale read: \(request.way) \(request.commands) gives \(number), and an earlier reply \(shown * gauge.sign)")
@@ -204,10 +204,10 @@ final class FreshWorkload: NodeWorkload {
 
     /// Checks `DECREE LOG END`. A backup ends at that slot, so it must cover every write that may have been acknowledged.
     private func findLogEnd(_ program: Program, _ connection: ClientConnection) throws {
-        let map: ClusterDescription = space.run.plan.maps[space.run.epoch]
+        let map = space.run.plan.maps[space.run.epoch]
         guard let index = map.ordinal(owning: Array(space.key("").utf8)), !space.run.holdsClients else { return }
-        let shard: ShardDescription = map.shards[index]
-        let applied: Slot = program.simulation.chosen[program.simulation.ordinal(of: shard.id)].lastSlot
+        let shard = map.shards[index]
+        let applied = program.simulation.chosen[program.simulation.ordinal(of: shard.id)].lastSlot
         let request = Request(keyless: ["DECREE", "LOG", "END", shard.name]).expecting("ERR", "NOTLEADER")
         guard let end = try connection.send(request).value.number else { return }
         try program.expect(

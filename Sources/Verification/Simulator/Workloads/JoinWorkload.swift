@@ -18,13 +18,13 @@ final class JoinWorkload: NodeWorkload {
             let sets: [[String]] = keys.enumerated().map { index, key in
                 ["SADD", key] + Self.shared + Self.members.filter { $0 % 2 == index }.map { "\($0)" }
             }
-            let weights: [String] = ["MSET"] + Self.shared.flatMap { [weight($0), "-1" + $0] }
+            let weights = ["MSET"] + Self.shared.flatMap { [weight($0), "-1" + $0] }
             isFilled = try space.connection(program).send((sets + [weights]).map { Request($0) }).allSatisfy(\.isDone)
         }
         space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
             guard isFilled else { return }
-            let pair: [String] = keys.shuffled(using: &program.random)
-            let member: String = "\(program.random.below(Self.members.count))"
+            let pair = keys.shuffled(using: &program.random)
+            let member = "\(program.random.below(Self.members.count))"
             switch program.random.below(4) {
             case 0: try check(connection.send(sorting), program)
             case 1 where !Self.shared.contains(member): _ = try connection.send(Request(.plain, keys: pair, [["SMOVE"] + pair + [member]]))
@@ -40,7 +40,7 @@ final class JoinWorkload: NodeWorkload {
     }
 
     private func check(_ response: Response, _ program: Program) throws {
-        let found: [String] = response.value.words
+        let found = response.value.words
         try program.expect(!response.isDone || found.sorted() == Self.shared.sorted(), "joins: \(keys) seem to share \(found)")
     }
 

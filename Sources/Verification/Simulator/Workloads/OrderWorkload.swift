@@ -15,8 +15,8 @@ final class OrderWorkload: NodeWorkload {
         space.repeating(needsNewestLevel: true) { [self] in try write($0, $1) }
         space.repeating(needsNewestLevel: true) { [self] program, connection in
             for _ in 0..<8 where !marks.isEmpty {
-                let keys: [String] = marks
-                let response: Response = try connection.send(Request(.transaction, keys: keys, keys.map { ["EXISTS", $0] }))
+                let keys = marks
+                let response = try connection.send(Request(.transaction, keys: keys, keys.map { ["EXISTS", $0] }))
                 if response.isDone, keys == marks { sightings.append(response.values.map { $0.number == 1 }) }
                 try program.sleep(milliseconds: 1...10)
             }
@@ -30,17 +30,17 @@ final class OrderWorkload: NodeWorkload {
     }
 
     private func write(_ program: Program, _ connection: ClientConnection) throws {
-        let keys: [String] = (0..<4).map { _ in space.newKey("m") }
+        let keys = (0..<4).map { _ in space.newKey("m") }
         let steps: [Request] = keys.map { mark in
-            let other: String = anyKey(program)
+            let other = anyKey(program)
             // MSETNX reads before it writes, and so takes longer than MSET.
             return Request(.plain, keys: [other, mark], [[program.random.pick(["MSET", "MSET", "MSETNX"]), other, "1", mark, "1"]])
         }
         marks = keys
-        let responses: [Response] = try connection.send(steps)
+        let responses = try connection.send(steps)
         marks = []
         for sighting in exchange(&sightings, with: []) {
-            let done: [Bool] = zip(sighting, responses).filter(\.1.isDone).map(\.0)
+            let done = zip(sighting, responses).filter(\.1.isDone).map(\.0)
             try program.expect(!done.drop { $0 }.contains(true), "order: a pipeline makes \(keys), and a reader finds \(sighting)")
         }
         _ = try connection.send(Request(.plain, keys: steps.flatMap(\.keys), [["DEL"] + steps.flatMap(\.keys)]))
@@ -48,10 +48,10 @@ final class OrderWorkload: NodeWorkload {
 
     private func read(_ program: Program, _ connection: ClientConnection) throws {
         let reads: [Request] = (0..<4).map { _ in
-            let keys: [String] = program.random.isTrue(perMille: 600) ? [counter, anyKey(program)] : [counter]
+            let keys = program.random.isTrue(perMille: 600) ? [counter, anyKey(program)] : [counter]
             return Request(.plain, keys: keys, [["MGET"] + keys])
         }
-        let counts: [Int] = try connection.send(reads).filter(\.isDone).map { $0.value.words.first.flatMap { Int($0) } ?? 0 }
+        let counts = try connection.send(reads).filter(\.isDone).map { $0.value.words.first.flatMap { Int($0) } ?? 0 }
         try program.expect(counts == counts.sorted(), "order: a pipeline reads the rising \(counter) as \(counts)")
     }
 }

@@ -15,11 +15,11 @@ final class OvertakingWorkload: NodeWorkload {
     override func start() {
         space.repeating(count: 4, needsNewestLevel: true) { [self] program, connection in
             for _ in 0..<3 where roundsLeft > 0 {
-                let writes: [[String]] = [["INCR", counter], ["INCR", busy], ["INCR", busy], ["SET", expiring, "1", "NX", "PX", "100"]]
+                let writes = [["INCR", counter], ["INCR", busy], ["INCR", busy], ["SET", expiring, "1", "NX", "PX", "100"]]
                 _ = try connection.send(Request(program.random.pick(writes)))
             }
             // A transaction across shards locks the busy key.
-            let keys: [String] = [busy, space.key("far", family: (space.family + 1) % space.run.plan.familyCount)]
+            let keys = [busy, space.key("far", family: (space.family + 1) % space.run.plan.familyCount)]
             guard roundsLeft > 0, program.random.isTrue(perMille: 200) else { return }
             _ = try connection.send(Request(.transaction, keys: keys, keys.map { ["INCR", $0] }))
         }
@@ -30,9 +30,9 @@ final class OvertakingWorkload: NodeWorkload {
 
     private func read(_ program: Program, _ connection: ClientConnection) throws {
         roundsLeft -= 1
-        let isPlain: Bool = program.random.isTrue(perMille: 600)
+        let isPlain = program.random.isTrue(perMille: 600)
         let reads: [Request] = [[busy, expiring].filter { _ in program.random.isTrue(perMille: 600) }, [], []].map { others in
-            let keys: [String] = [counter] + others
+            let keys = [counter] + others
             if !isPlain, program.random.isTrue(perMille: 400) { return Request(script: Request.readingScript, keys: keys) }
             return Request(isPlain ? .plain : space.run.way(program), keys: keys, [[others.isEmpty ? "GET" : "MGET"] + keys])
         }

@@ -12,13 +12,13 @@ final class PairWorkload: NodeWorkload {
 
     override func start() {
         space.repeating(needsNewestLevel: true) { [self] program, connection in
-            let values: [String] = (0..<Self.depth).map { _ in space.run.newTag("h") }
-            let commands: [[String]] = values.map { ["MSET", keys[0], $0, keys[1], $0] } + [["MGET"] + keys]
-            let responses: [Response] = try connection.send(commands.map { Request(.plain, keys: keys, [$0]) })
+            let values = (0..<Self.depth).map { _ in space.run.newTag("h") }
+            let commands = values.map { ["MSET", keys[0], $0, keys[1], $0] } + [["MGET"] + keys]
+            let responses = try connection.send(commands.map { Request(.plain, keys: keys, [$0]) })
             isCertain = isCertain && !responses.contains { $0.fate == .unknown }
             if let read = responses.last, read.isDone, let last = zip(values, responses).filter(\.1.isDone).last?.0 {
-                let found: [String] = read.value.words
-                let expected: String? = isCertain ? last : found.first
+                let found = read.value.words
+                let expected = isCertain ? last : found.first
                 try program.expect(found == [expected, expected], "pairs: \(keys) are read as \(found) behind the write of \(last)")
             }
             try program.sleep(milliseconds: 100...500)
@@ -26,7 +26,7 @@ final class PairWorkload: NodeWorkload {
     }
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
-        let simulation: Simulation = program.simulation
+        let simulation = program.simulation
         var prepared: Set<[Command]> = []
         for ordinal in simulation.chosen.indices {
             for case .twoPhase(.prepare(let prepare)) in simulation.chosen[ordinal].effective().map(\.mutation)

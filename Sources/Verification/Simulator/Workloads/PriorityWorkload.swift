@@ -4,7 +4,7 @@ import DecreeVirtualWorld
 /// the first may be empty.
 final class PriorityWorkload: NodeWorkload {
     private var keys: [String] {
-        let families: [Int] = [0, space.run.plan.familyCount - 1]
+        let families = [0, space.run.plan.familyCount - 1]
         return (variant < 6 ? families : families.reversed()).map { space.key("queue", family: $0) }
     }
 
@@ -17,10 +17,10 @@ final class PriorityWorkload: NodeWorkload {
 
     override func start() {
         space.repeating(needsNewestLevel: true) { [self] program, connection in
-            let queue: Int = program.random.below(2)
+            let queue = program.random.below(2)
             guard acknowledged[queue].subtracting(taken).count <= 8 + unseenMax else { return }
-            let jobs: [String] = (0...program.random.below(12)).map { _ in space.run.newTag("job") }
-            let push: [String] = isList ? ["RPUSH", keys[queue]] + jobs : ["ZADD", keys[queue]] + jobs.flatMap { ["0", $0] }
+            let jobs = (0...program.random.below(12)).map { _ in space.run.newTag("job") }
+            let push = isList ? ["RPUSH", keys[queue]] + jobs : ["ZADD", keys[queue]] + jobs.flatMap { ["0", $0] }
             if try connection.send(Request(push)).isDone { acknowledged[queue].formUnion(jobs) }
             try program.sleep(milliseconds: 100...1_000)
         }
@@ -32,10 +32,10 @@ final class PriorityWorkload: NodeWorkload {
     }
 
     private func take(_ program: Program, _ connection: ClientConnection) throws {
-        let name: String = program.random.pick(isList ? ["BLPOP", "BRPOP"] : ["BZPOPMIN", "BZPOPMAX"])
-        let before: [Set<String>] = acknowledged
+        let name = program.random.pick(isList ? ["BLPOP", "BRPOP"] : ["BZPOPMIN", "BZPOPMAX"])
+        let before = acknowledged
         unseenMax += 1
-        let response: Response = try connection.send(Request(.plain, keys: keys, [[name] + keys + [program.random.pick(["0.01", "1"])]]))
+        let response = try connection.send(Request(.plain, keys: keys, [[name] + keys + [program.random.pick(["0.01", "1"])]]))
         if response.fate != .unknown { unseenMax -= 1 }
         guard response.isDone else { return }
         try note(response, program)
@@ -52,10 +52,10 @@ final class PriorityWorkload: NodeWorkload {
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
         guard acknowledged != [[], []] else { return }
-        let connection: ClientConnection = space.connection(program, at: node)
-        let left: [String] = try keys.flatMap { try connection.insist(Request([isList ? "LRANGE" : "ZRANGE", $0, "0", "-1"])).value.words }
+        let connection = space.connection(program, at: node)
+        let left = try keys.flatMap { try connection.insist(Request([isList ? "LRANGE" : "ZRANGE", $0, "0", "-1"])).value.words }
         try program.expect(taken.isDisjoint(with: left), "exactly once: \(keys) still have jobs that were taken")
-        let lost: [String] = Set(acknowledged.joined()).subtracting(taken).subtracting(left).sorted()
+        let lost = Set(acknowledged.joined()).subtracting(taken).subtracting(left).sorted()
         try program.expect(lost.count <= unseenMax, "priorities: \(lost) are gone, and only \(unseenMax) may have been taken unseen")
     }
 }

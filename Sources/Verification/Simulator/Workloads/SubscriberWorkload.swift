@@ -35,7 +35,7 @@ final class SubscriberWorkload: NodeWorkload {
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
         guard space.run.hasNewestLevel() else { return }
-        let subscribers: [ClientConnection] = nodes.map { ClientConnection(program, at: $0) }
+        let subscribers = nodes.map { ClientConnection(program, at: $0) }
         for subscriber in subscribers { try subscriber.insist(Request(keyless: ["SUBSCRIBE", space.name])) }
         try awaitCount(nodes.count, program, at: node)
         for subscriber in subscribers { subscriber.close() }
@@ -44,9 +44,9 @@ final class SubscriberWorkload: NodeWorkload {
 
     private func awaitCount(_ expected: Int, _ program: Program, at node: SimulatedNode) throws {
         let connection = ClientConnection(program, at: node)
-        let since: Instant = program.now
+        let since = program.now
         while true {
-            let count: Int? = try connection.insist(Request(keyless: ["PUBSUB", "NUMSUB", space.name])).value.items.last?.number
+            let count = try connection.insist(Request(keyless: ["PUBSUB", "NUMSUB", space.name])).value.items.last?.number
             if count == expected { return }
             try program.expect(!space.run.isOverdue(since: since), "subscribers: \(node.id) counts \(count ?? 0) of \(expected)")
             try program.sleep(.milliseconds(50))
@@ -58,9 +58,9 @@ final class SubscriberWorkload: NodeWorkload {
         try program.sleep { space.run.hasNewestLevel() || !program.simulation.isUnderLoad }
         while try program.think() {
             guard try connection.send(Request(keyless: ["PING"])).isDone else { continue }
-            let number: Int = messages.count
+            let number = messages.count
             messages.append(Message(process: origin.process?.number, sentAt: program.now))
-            let response: Response = try connection.send(Request(keyless: ["PUBLISH", space.name, "\(number)"]), mayConnect: false)
+            let response = try connection.send(Request(keyless: ["PUBLISH", space.name, "\(number)"]), mayConnect: false)
             messages[number].isAcknowledged = response.isDone
         }
     }
@@ -74,7 +74,7 @@ final class SubscriberWorkload: NodeWorkload {
 
     /// Returns when the connection ends, or when the load has ended and every message has come.
     private func follow(_ program: Program, _ connection: ClientConnection) throws {
-        let since: Instant = program.now
+        let since = program.now
         var highest: [UInt64?: Int] = [:]
         func firstMissing(of process: UInt64?, below end: Int) -> Int? {
             (highest[process, default: -1] + 1..<end).first {
@@ -90,7 +90,7 @@ final class SubscriberWorkload: NodeWorkload {
             guard reply.errorText == nil, let number = reply.items.last?.number else {
                 return program.simulation.count("subscriber told of a loss")
             }
-            let process: UInt64? = messages[number].process
+            let process = messages[number].process
             try program.expect(number > highest[process, default: -1], "subscribers: message \(number) comes twice, or is overtaken")
             try program.expect(
                 firstMissing(of: process, below: number) == nil, "subscribers: a message before \(number) is dropped silently")
@@ -102,7 +102,7 @@ final class SubscriberWorkload: NodeWorkload {
     /// Whether the subscriber must get this message. Two clocks decide whether a late message is older than the subscription, so this
     /// allows for their error.
     private func isOwed(_ message: Message, since: Instant, _ program: Program) -> Bool {
-        let error: Int64 = (program.now.nanoseconds - since.nanoseconds) * 2 * program.simulation.clockErrorPerMille / 1_000
+        let error = (program.now.nanoseconds - since.nanoseconds) * 2 * program.simulation.clockErrorPerMille / 1_000
         return message.isAcknowledged && message.sentAt.nanoseconds > since.nanoseconds + error
     }
 }

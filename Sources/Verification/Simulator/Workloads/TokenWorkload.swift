@@ -18,7 +18,7 @@ final class TokenWorkload: NodeWorkload {
         }
         space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in
             guard isThere else { return }
-            let pair: [String] = Array(keys.shuffled(using: &program.random).prefix(2))
+            let pair = Array(keys.shuffled(using: &program.random).prefix(2))
             switch program.random.below(4) {
             case 0: try check(connection.send(count), program)
             case 1 where isList: _ = try connection.send(Request(.plain, keys: pair, [["LMOVE"] + pair + ["LEFT", "RIGHT"]]))

@@ -69,7 +69,7 @@ final class ValueWorkload: NodeWorkload {
         let request = Request([kind.write[0], key] + kind.write.dropFirst(), space.run.way(program))
         guard try ClientConnection(program, database: database).send(request).isDone else { return }
         // Below feature level 4, hashes and sets do not keep their order.
-        let isOrdered: Bool = program.simulation.formerLevel == nil && kind.read != search
+        let isOrdered = program.simulation.formerLevel == nil && kind.read != search
         let value = Value(key: key, database: database, read: kind.read, expected: kind.expected, isOrdered: isOrdered)
         if kind.write[0] == "SETBIT", try !moveBit(of: value, program) { return }
         values.append(value)
@@ -77,15 +77,15 @@ final class ValueWorkload: NodeWorkload {
 
     /// Moves a bitmap's only bit around, so far that the string is stored in pages. Returns false if the bit's position is unknown.
     private func moveBit(of value: Value, _ program: Program) throws -> Bool {
-        let length: Int = StringValue.longBytesMin
+        let length = StringValue.longBytesMin
         guard min(program.simulation.cluster.settings.valueBytesMax, program.simulation.limits.gateway.commandBytesMax) > 4 * length else {
             return true
         }
         let connection = ClientConnection(program, database: value.database)
-        var position: Int = 70
+        var position = 70
         for next in [8 * length] + (0..<4).map({ _ in program.random.below(9 * length) }) {
-            let command: [String] = ["BITFIELD", value.key, "SET", "u1", "\(position)", "0", "SET", "u1", "\(next)", "1"]
-            let response: Response = try connection.send(Request(command, space.run.way(program)))
+            let command = ["BITFIELD", value.key, "SET", "u1", "\(position)", "0", "SET", "u1", "\(next)", "1"]
+            let response = try connection.send(Request(command, space.run.way(program)))
             guard response.isDone else { return false }
             try program.expect(response.value.words == ["1", "0"], "reachability: \(command) is answered \(response.value.words)")
             position = next

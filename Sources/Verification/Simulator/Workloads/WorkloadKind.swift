@@ -69,7 +69,7 @@ enum WorkloadKind: String, CaseIterable {
                 ].contains($0)
             }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
-        let seed: UInt64 = run.simulation.options.seed
+        let seed = run.simulation.options.seed
         var kinds: [WorkloadKind] =
             [.values, .appends] + needed + weighted.shuffled(using: &random).prefix(4)
             + (run.simulation.limits.shard.longCommandStepWorkUnitsMax < 1000 ? [.bulk] : [])

@@ -5,12 +5,12 @@ final class WrongTypeWorkload: NodeWorkload {
     override func start() {
         space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
             func newKey() -> String { space.key(space.run.newTag("k"), family: program.random.below(space.run.plan.familyCount)) }
-            let strings: [String] = [newKey(), newKey()]
+            let strings = [newKey(), newKey()]
             guard try connection.send(Request(.plain, keys: strings, [["MSET"] + strings.flatMap { [$0, "text"] }])).isDone else { return }
             if program.random.isTrue(perMille: 300) { connection.close() }
-            let keys: [String] = program.random.pick([[strings[0]], [strings[0], newKey()], [newKey(), strings[0]]])
-            let pop: [String] = [program.random.pick(["BLPOP", "BZPOPMAX"])] + keys + [program.random.pick(["0.001", "0.3", "5"])]
-            let response: Response = try connection.send(Request(.plain, keys: keys, [pop]).expecting("WRONGTYPE"))
+            let keys = program.random.pick([[strings[0]], [strings[0], newKey()], [newKey(), strings[0]]])
+            let pop = [program.random.pick(["BLPOP", "BZPOPMAX"])] + keys + [program.random.pick(["0.001", "0.3", "5"])]
+            let response = try connection.send(Request(.plain, keys: keys, [pop]).expecting("WRONGTYPE"))
             try program.expect(!response.isDone, "types: \(pop) gives no error, though \(strings[0]) is a string")
             _ = try connection.send(Request(.plain, keys: strings, [["DEL"] + strings]))
         }

@@ -91,16 +91,16 @@ final class NodeProcess {
 
     /// Whether a whole node, with its current map and disk, opens this replica when it starts.
     func opensAtStart(_ ordinal: Int) -> Bool {
-        let map: ClusterDescription = simulation.map(at: node.id)
+        let map = simulation.map(at: node.id)
         guard let group = simulation.group(ordinal, in: map) else { return false }
-        let files: [String] = node.disk.names(in: simulation.directory(ofShard: ordinal))
+        let files = node.disk.names(in: simulation.directory(ofShard: ordinal))
         // Checksum files alone do not count as a replica, on a real node either. Here a removed table writes them when its last reference
         // goes and it closes.
         return ShardHost.opensAtStart(group, of: map, at: node.id, isOnDisk: files.contains { !$0.hasSuffix("-sums") })
     }
 
     var groupSettings: DecreePaxos.Settings {
-        var settings: DecreePaxos.Settings = simulation.limits.group
+        var settings = simulation.limits.group
         settings.supportedLevel = node.supportedLevel
         return settings
     }

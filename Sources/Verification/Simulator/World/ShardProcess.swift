@@ -113,8 +113,8 @@ final class ShardProcess {
 
     /// Creates the settings and connects the server, which `ShardHost` does in whole-node runs.
     func startServerWithoutHost() {
-        let history: ShardHistory = simulation.map(at: node.id).history
-        let cluster: ClusterDescription = simulation.cluster
+        let history = simulation.map(at: node.id).history
+        let cluster = simulation.cluster
         let settings = ShardServer.Settings(
             shard: description, localNode: node.id, clusterNodes: cluster.nodes.map(\.id), cluster: node.settings(ofShard: ordinal),
             paxosSettings: process.groupSettings,
@@ -276,7 +276,7 @@ extension ShardProcess: LedgerPort, TablePort {
     func read(_ request: LedgerReadRequest) { stores?.ledger.read(request) }
 
     func apply(_ entries: [SlottedEntry]) {
-        let former: Slot = simulation.chosen[ordinal].lastSlot
+        let former = simulation.chosen[ordinal].lastSlot
         for row in entries { check(simulation.checkMayBeApplied(row, ofShard: ordinal, by: node)) }
         if simulation.chosen[ordinal].lastSlot > former { simulation.checkHorizons(ordinal, appliedBy: node.id, after: former) }
         stores?.table.apply(entries)
@@ -305,13 +305,13 @@ extension ShardProcess: LedgerPort, TablePort {
     }
 
     func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
-        let outcome: Outcome? = stores?.table.answerInline(query, at: point)
+        let outcome = stores?.table.answerInline(query, at: point)
         if outcome != nil, wasGrantedReads { simulation.statistics.holderReads += 1 }
         return outcome
     }
 
     func withStringValue(of key: Key, at point: InlineReadRequirements, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        let isRead: Bool = stores?.table.withStringValue(of: key, at: point, to: body) ?? false
+        let isRead = stores?.table.withStringValue(of: key, at: point, to: body) ?? false
         if isRead, wasGrantedReads { simulation.statistics.holderReads += 1 }
         return isRead
     }

@@ -53,7 +53,7 @@ final class SimulatedLinks {
         }
         for peer in peers where peer.activeProcess != nil { probe(from: node, to: peer) }
         // A proxy may reset the streams of a live leader. That matters where its heartbeats are lost as well.
-        let isCut: Bool = peers.contains { simulation.network.isCut(link(node, $0), .datagrams) }
+        let isCut = peers.contains { simulation.network.isCut(link(node, $0), .datagrams) }
         if isCut, random.isTrue(perMille: 500) { closeStreams(to: node) }
         let nodes = peers.filter { health[link(node, $0)]?.hasStreams(at: now, within: Self.limits.reachableFor) ?? false }.map(\.id)
         // Each probe carries a hello. A link with few messages would otherwise stay at the first wire version for many seconds.
@@ -92,8 +92,8 @@ final class SimulatedLinks {
     /// Sends a probe, and returns whether the peer's echo proves liveness. The echo names the last probe that got through the stream's
     /// backlog.
     private func probeStream(_ link: Link) -> Bool {
-        let last: UInt64 = probes[link, default: StreamProbes(after: 0)].next()
-        let backlog: TimeSpan = simulation.network.speeds.backlog(of: link, at: simulation.now)
+        let last = probes[link, default: StreamProbes(after: 0)].next()
+        let backlog = simulation.network.speeds.backlog(of: link, at: simulation.now)
         let queuedCount = UInt64(backlog.nanoseconds / Self.limits.probeInterval.nanoseconds)
         return probes[link]?.provesLiveness(echo: last - min(queuedCount, last - 1)) == true
     }

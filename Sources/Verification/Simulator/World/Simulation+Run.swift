@@ -83,12 +83,12 @@ extension Simulation {
 
     /// Checks the replicas and their files, once faults and load have ended.
     func finish() {
-        let calmSince: Instant = now - cluster.settings.requestTimeout
+        let calmSince = now - cluster.settings.requestTimeout
         if !run(atMost: Self.settlingTime, until: { self.cluster.shards.indices.allSatisfy(self.areTablesEqual) }), violations.isEmpty {
             fail("liveness: all is well, and the tables stand at different slots\(views)")
         }
         // With many short sessions, the groups are never all idle at the same time.
-        let hasRested: Bool = rest(Array(cluster.shards.indices))
+        let hasRested = rest(Array(cluster.shards.indices))
         // The last fault may have cost an election, a change of members two more, and then leadership returns to the preferred node.
         if violations.isEmpty, let problem = leadership.problem(since: calmSince, allowing: 4, self) { fail(problem) }
         if violations.isEmpty { check { if !hasRested { _ = rest([$0]) } } }

@@ -220,7 +220,7 @@ extension ClusterDescription {
             options.nodeCount
             ?? (options.hasAbsence || options.changesMembers ? 5 : options.scenario == nil ? drawnNodes : Scenario.nodeCount)
         let usualShards = options.movesKeys ? max(drawnShards, 2) : drawnShards
-        let handicap: SettlingRun.Handicap? = options.scenario?.handicap
+        let handicap = options.scenario?.handicap
         let shardCount = handicap?.shardCount ?? options.shardCount ?? (options.scenario == nil ? usualShards : 1)
         var settings = ClusterSettings()
         if options.replacesAutomatically { settings.replacement = .automatic }

@@ -103,7 +103,7 @@ final class VirtualThread {
         executor.allowsInlineWork.store(!isOver && process.simulation.limits.runsInlineWork, ordering: .relaxed)
         guard !isBusy, !queue.isEmpty, !isOver else { return }
         isBusy = true
-        let time: TimeSpan = latency()
+        let time = latency()
         executor.latency.withLock { $0 = time }
         process.simulation.after(time) { [weak self] in
             guard let self, !isOver else { return }

@@ -48,7 +48,7 @@ struct FreeSpaceMonitor {
     /// of `hasFreeSpace`, or nil if it is unchanged.
     mutating func updateHasFreeSpace(free: UInt64?) -> Bool? {
         guard let free else { return nil }
-        let left: UInt64 = Self.reserveCreation.withLock { _ in freeBytesAfterRecreatingReserve(free) }
+        let left = Self.reserveCreation.withLock { _ in freeBytesAfterRecreatingReserve(free) }
         if hasFreeSpace, left < reserve.freeBytesToAcceptWrites { return setAndReturnHasFreeSpace(false) }
         if !hasFreeSpace, left >= reserve.freeBytesToResumeWrites { return setAndReturnHasFreeSpace(true) }
         return nil

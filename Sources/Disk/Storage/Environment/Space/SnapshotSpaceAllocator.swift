@@ -57,18 +57,18 @@ struct SnapshotSpaceAllocator: Sendable {
     /// again. The caller must then delete the file and call `releaseClaimedSpace`.
     func claimSpace(_ path: String, byteCount: UInt64, written: UInt64) -> DiskShortage? {
         registry.state.withLock { state in
-            let folder: String = FileSystem.parentDirectory(of: path)
+            let folder = FileSystem.parentDirectory(of: path)
             guard let free = fileSystem.freeBytes(in: folder) else { return nil }
-            let isNew: Bool = state.claimedBytesByPath[path] == nil
+            let isNew = state.claimedBytesByPath[path] == nil
             // Cap the size, since it may come from a peer, and the additions below must not overflow.
-            let remaining: UInt64 = min(byteCount - min(written, byteCount), 1 << 50)
-            let toContinue: UInt64 = freeBytesToKeepSnapshots + remaining
+            let remaining = min(byteCount - min(written, byteCount), 1 << 50)
+            let toContinue = freeBytesToKeepSnapshots + remaining
             let toBegin: UInt64 = state.claimedBytesByPath.reduce(toContinue + reserve.extraFreeBytesToStartSnapshot) {
                 $1.key == path ? $0 : $0 + $1.value.remaining
             }
-            let needed: UInt64 = isNew ? toBegin : toContinue
-            let idle: [DeletableSnapshot] = free < needed ? deletionCandidates(state).filter { !$0.isInTransfer } : []
-            let available: UInt64 = idle.reduce(free) { $0 + $1.byteCount }
+            let needed = isNew ? toBegin : toContinue
+            let idle = free < needed ? deletionCandidates(state).filter { !$0.isInTransfer } : []
+            let available = idle.reduce(free) { $0 + $1.byteCount }
             let inodes: UInt64 =
                 isNew ? Self.freeInodesToStartSnapshot - min(fileSystem.freeInodes(in: folder) ?? .max, Self.freeInodesToStartSnapshot) : 0
             guard available >= needed, inodes == 0 else {
@@ -97,7 +97,7 @@ struct SnapshotSpaceAllocator: Sendable {
                 return nil
             }
             if free < freeBytesToKeepSnapshots {
-                let all: [DeletableSnapshot] = deletionCandidates(state)
+                let all = deletionCandidates(state)
                 free = deleteAndCountFreeBytes(
                     all.filter { !$0.isInTransfer } + all.filter(\.isInTransfer), freeBytes: free, targetFreeBytes: freeBytesToKeepSnapshots
                 )
@@ -125,7 +125,7 @@ struct SnapshotSpaceAllocator: Sendable {
     /// measure again, since some file systems report freed blocks late.
     private func deleteAndCountFreeBytes(_ snapshots: [DeletableSnapshot], freeBytes free: UInt64, targetFreeBytes needed: UInt64) -> UInt64
     {
-        var free: UInt64 = free
+        var free = free
         for snapshot in snapshots where free < needed {
             guard fileSystem.tryDeleteFile(snapshot.path) else { continue }
             free += snapshot.byteCount

@@ -78,8 +78,8 @@ package final class BackupLog {
     package func addStampCorrection(_ correction: EntryWriteTimes.FutureStampCorrection) throws(StorageError) {
         if let segments { return try segments.addStampCorrection(correction) }
         let connection: Connection = try connect()
-        let first: UInt64 = correction.correctedSlots.lowerBound.rawValue
-        let last: UInt64 = correction.correctedSlots.upperBound.rawValue
+        let first = correction.correctedSlots.lowerBound.rawValue
+        let last = correction.correctedSlots.upperBound.rawValue
         try connection.execute(
             """
             PRAGMA synchronous = FULL; BEGIN;
@@ -106,7 +106,7 @@ package final class BackupLog {
     package func forEachEntryBatch(after first: Slot = .none, through end: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void)
         throws(StorageError)
     {
-        var reached: Slot = first
+        var reached = first
         while let page = try entryBatch(after: reached, through: end) {
             try body(page)
             reached = page[page.count - 1].slot
@@ -115,9 +115,9 @@ package final class BackupLog {
 
     /// Returns the next few megabytes of the entries after `first` and up to `end`. Nil if there are none.
     package func entryBatch(after first: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry]? {
-        let reached: Slot = max(slotBeforeFirstEntry, first)
+        let reached = max(slotBeforeFirstEntry, first)
         guard reached < min(end, lastSlot) else { return nil }
-        let page: [SlottedEntry] = try readEntryBatch(after: reached, through: min(end, lastSlot))
+        let page = try readEntryBatch(after: reached, through: min(end, lastSlot))
         guard !page.isEmpty else { throw .damaged(path, "it lacks slot \(reached.next), or that is not what was written") }
         return page
     }
@@ -157,7 +157,7 @@ package final class BackupLog {
         let statement: Statement = try connection.prepare(LogRow.selectSQL)
         try statement.bind(first.next.rawValue, at: 1)
         var page: [SlottedEntry] = []
-        var byteCount: Int = 0
+        var byteCount = 0
         while byteCount < Self.entryBatchBytesMax, try statement.step(), let row = LogRow.decodeEntry(statement),
             row.slot == first.next.advanced(by: page.count), row.slot <= end
         {

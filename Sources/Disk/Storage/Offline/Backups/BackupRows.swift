@@ -17,7 +17,7 @@ package final class BackupRows {
 
     /// Opens the backup at `path`. If an earlier release wrote it, a temporary copy at `scratchPath` is migrated and read instead.
     package init(path: String, scratchPath: String) throws(StorageError) {
-        let state: TableState = try VerifiedSnapshotMetadata(path: path, vfs: nil).tableState
+        let state = try VerifiedSnapshotMetadata(path: path, vfs: nil).tableState
         let isCurrent: Bool =
             try Schema.checkCompatibility(Database.connect(path, .immutable, vfs: nil), .table) == DatabaseKind.table.migrations.count
         let fileSystem = FileSystem()
@@ -26,7 +26,7 @@ package final class BackupRows {
             try fileSystem.copy(path, to: scratchPath)
             try SnapshotFile.upgradeSchema(scratchPath, nil)
         }
-        let current: String = isCurrent ? path : scratchPath
+        let current = isCurrent ? path : scratchPath
         // The copy can be unlinked right away, since the open connection can still read it.
         defer { if !isCurrent { try? fileSystem.delete(scratchPath) } }
         self.path = path
@@ -36,7 +36,7 @@ package final class BackupRows {
         do {
             try stored.pinReadSnapshot()
             // A large command is applied in several steps. Finish, in memory, any that was only partly applied when the backup was taken.
-            var slot: UInt64 = state.appliedUpTo.rawValue
+            var slot = state.appliedUpTo.rawValue
             while stateMachine.deferred.wantsStep {
                 slot += 1
                 let step = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .step(workMax: .max))
@@ -52,7 +52,7 @@ package final class BackupRows {
 
     /// Passes the rows of the keys in these ranges to `body`, in the format that moves keys between shards. Expired keys are included.
     package func forEachRowInTransferFormat(in ranges: [KeyBounds], _ body: (Key, TransferredRow) throws -> Void) throws {
-        let time: UInt64 = rows.time
+        let time = rows.time
         rows.forgetTime()
         defer { rows.advance(to: time) }
         try forEachKey(where: { key in ranges.contains { $0.contains(key) } }) { key, rows in

@@ -79,7 +79,7 @@ package struct BackupTable: Sendable {
 
     /// Applies the entries of `log` up to `end`. The log has to have all entries after the table's current slot.
     package func rollForward(_ log: BackupLog, through end: Slot, _ observer: ReplayObserver = ReplayObserver()) throws(StorageError) {
-        let start: Slot = try appliedPosition().slot
+        let start = try appliedPosition().slot
         guard end > start || observer.tracer != nil else { return }
         try withOpenTable(observer) { (table, group) throws(StorageError) in
             try log.forEachEntryBatch(after: start, through: end) { (entries) throws(StorageError) in
@@ -155,7 +155,7 @@ package struct BackupTable: Sendable {
         // Cancel the writes that wait for locks first, since a commit or abort would release the locks and let them run. The live cluster
         // may yet refuse such a write, so the backup must not apply it.
         if case let writes = deferred.waitingWrites, !writes.isEmpty { return [.cancel(writes)] }
-        let parts: [OpenTransaction] = deferred.parts.all.map(\.open)
+        let parts = deferred.parts.all.map(\.open)
         let decisions: [Mutation] = parts.filter { $0.state != .committed }.map { part in
             guard part.isUndecided, let slots = commits[part.id] else { return .twoPhase(.abort(part.id)) }
             return .twoPhase(.commit(part.id, slots))
@@ -169,7 +169,7 @@ package struct BackupTable: Sendable {
     /// Sessions and finished commands keep their outcomes for retries, and those may hold values that are deleted by now. Only a table that a
     /// log continues needs them.
     package func eraseDeletedValues(keepingSessions: Bool) throws(StorageError) {
-        let compact: String = path + ".compact.part"
+        let compact = path + ".compact.part"
         try environment.fileSystem.delete(compact)
         defer { try? environment.fileSystem.delete(compact) }
         try SnapshotFile.copyLiveRows(of: path, to: compact, keepingSessions: keepingSessions, vfs: environment.vfs)

@@ -40,10 +40,10 @@ package struct EntryWriteTimes {
 
     /// The number of stamp corrections whose slot range begins at or before `slot`.
     private func stampCorrectionCount(startingAtOrBefore slot: Slot) -> Int {
-        var low: Int = 0
-        var high: Int = stampCorrections.count
+        var low = 0
+        var high = stampCorrections.count
         while low < high {
-            let middle: Int = (low + high) / 2
+            let middle = (low + high) / 2
             if stampCorrections[middle].correctedSlots.lowerBound <= slot { low = middle + 1 } else { high = middle }
         }
         return low
@@ -53,7 +53,7 @@ package struct EntryWriteTimes {
     /// the nodes' clocks were set back in between, and have been right since. Returns nil unless the entry's own time exceeds that bound by
     /// more than the tolerated clock skew.
     package func latestPossibleWriteTime(of row: SlottedEntry) -> UInt64? {
-        let time: UInt64 = stampCorrection(of: row.slot)?.correctedUnixMilliseconds ?? row.entry.stamp.rawValue
+        let time = stampCorrection(of: row.slot)?.correctedUnixMilliseconds ?? row.entry.stamp.rawValue
         guard let later = earliestCorrectedTimeFromIndex.dropFirst(stampCorrectionCount(startingAtOrBefore: row.slot)).first else {
             return nil
         }

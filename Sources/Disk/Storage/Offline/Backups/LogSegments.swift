@@ -19,7 +19,7 @@ final class LogSegments {
 
         /// The frame's body, or nil if it does not match its checksum.
         var verifiedBody: [UInt8]? {
-            let body: [UInt8] = Array(uncheckedBody)
+            let body = Array(uncheckedBody)
             return Checksum.of(body, seed: lastSlot.rawValue) == checksum ? body : nil
         }
     }
@@ -50,16 +50,16 @@ final class LogSegments {
     /// A killed backup process may have left segments beyond the last slot that it recorded. They are rewritten under the same names
     /// instead of deleted. An incremental copy of the directory could keep a deleted segment, which would hide later entries in that copy.
     func append(_ entries: [SlottedEntry]) throws(StorageError) {
-        var rest: ArraySlice<SlottedEntry> = entries[...]
+        var rest = entries[...]
         while let first = rest.first?.slot {
-            let all: [Slot] = try segmentStartSlots()
-            let next: Slot = all.first { $0 > first } ?? Slot(.max)
-            let page: [SlottedEntry] = Array(rest.prefix { $0.slot < next })
-            let last: Slot = first.advanced(by: page.count - 1)
-            let frame: [UInt8] = Self.encodeFrame(LogPage(page, lastAvailableSlot: last).bytes, last: last)
+            let all = try segmentStartSlots()
+            let next = all.first { $0 > first } ?? Slot(.max)
+            let page = Array(rest.prefix { $0.slot < next })
+            let last = first.advanced(by: page.count - 1)
+            let frame = Self.encodeFrame(LogPage(page, lastAvailableSlot: last).bytes, last: last)
             // A segment must not grow while another program copies the directory. Check for that as late as possible, just before the
             // write.
-            let copies: Int = externalCopiesStarted()
+            let copies = externalCopiesStarted()
             if copies != externalCopiesAtLastAppend || openSegment?.byteCount ?? .max >= Self.segmentRolloverBytes || all.contains(first) {
                 try fileSystem.delete(segmentPath(first))
                 openSegment = (segmentPath(first), 0)
@@ -82,13 +82,13 @@ final class LogSegments {
     /// Returns the entries after `reached` and up to `end`, as far as one segment has them. The result is empty if the files end before
     /// that range. Throws if the first frame that is needed is damaged.
     func readEntryBatch(after reached: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry] {
-        let all: [Slot] = try segmentStartSlots()
+        let all = try segmentStartSlots()
         guard let first = all.last(where: { $0 <= reached.next }) else { return [] }
-        let limit: Slot = min(end, all.first { $0 > first }?.advanced(by: -1) ?? end)
+        let limit = min(end, all.first { $0 > first }?.advanced(by: -1) ?? end)
         var page: [SlottedEntry] = []
         for frame in try readFrames(ofSegmentAt: first) where frame.lastSlot > reached {
-            let rows: [SlottedEntry] = frame.verifiedBody.flatMap { try? LogPage(bytes: $0) }?.entries ?? []
-            let wanted: [SlottedEntry] = rows.filter { $0.slot > reached && $0.slot <= limit }
+            let rows = frame.verifiedBody.flatMap { try? LogPage(bytes: $0) }?.entries ?? []
+            let wanted = rows.filter { $0.slot > reached && $0.slot <= limit }
             guard wanted.first?.slot == reached.advanced(by: page.count + 1) else {
                 guard page.isEmpty else { break }
                 throw .damaged(segmentPath(first), "slot \(reached.next) is not what was written")
@@ -133,11 +133,11 @@ final class LogSegments {
 
     private func segmentStartSlots() throws(StorageError) -> [Slot] {
         if let listed = cachedSegmentStartSlots { return listed }
-        let slash: String.Index = pathPrefix.lastIndex(of: "/") ?? pathPrefix.startIndex
-        let stem: String = "\(pathPrefix[slash...].dropFirst())."
-        let names: [String] = try fileSystem.names(in: String(pathPrefix[..<slash])).filter { $0.hasPrefix(stem) && $0.hasSuffix(".log") }
-        let numbers: [UInt64] = names.compactMap { UInt64($0.dropFirst(stem.count).dropLast(".log".count)) }
-        let slots: [Slot] = numbers.filter { $0 < Int64.max }.sorted().map { Slot($0) }
+        let slash = pathPrefix.lastIndex(of: "/") ?? pathPrefix.startIndex
+        let stem = "\(pathPrefix[slash...].dropFirst())."
+        let names = try fileSystem.names(in: String(pathPrefix[..<slash])).filter { $0.hasPrefix(stem) && $0.hasSuffix(".log") }
+        let numbers = names.compactMap { UInt64($0.dropFirst(stem.count).dropLast(".log".count)) }
+        let slots = numbers.filter { $0 < Int64.max }.sorted().map { Slot($0) }
         cachedSegmentStartSlots = slots
         return slots
     }
@@ -158,7 +158,7 @@ final class LogSegments {
     /// Reads the frames of the segment that begins at slot `first`, without a last frame that is cut short.
     private func readFrames(ofSegmentAt first: Slot) throws(StorageError) -> [Frame] {
         guard let byteCount = try fileSystem.byteCount(of: segmentPath(first)), byteCount > 0 else { return [] }
-        var rest: ArraySlice<UInt8> = try fileSystem.read(segmentPath(first), at: 0, count: Int(byteCount))[...]
+        var rest = try fileSystem.read(segmentPath(first), at: 0, count: Int(byteCount))[...]
         var frames: [Frame] = []
         while let (last, length, checksum) = Self.decodeThreeIntegers(Array(rest.prefix(Self.frameHeaderBytes))),
             length <= rest.count - Self.frameHeaderBytes

@@ -66,7 +66,7 @@ package final class WriteHistoryDatabase {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: nil)
         try connection.execute("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF")
         let transaction: Transaction = try connection.begin()
-        var id: Int64 = try connection.integer("SELECT max(id) FROM logged_commands") ?? 0
+        var id = try connection.integer("SELECT max(id) FROM logged_commands") ?? 0
         let commands: Statement = try connection.prepare(
             "INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6, ?7, ?8, nullif(?9, -1), nullif(?10, ''))")
         let keys: Statement = try connection.prepare("INSERT INTO logged_keys VALUES (?1, CAST(?2 AS TEXT), ?3)")

@@ -37,7 +37,7 @@ enum ReadOnlyAccess {
         let connection = try Connection(path: path, access: access, busyTimeout: Int32(Database.busyTimeoutMilliseconds))
         try connection.execute("BEGIN")
         // A node takes a changed header for damage, in a table once the page sums show the change.
-        let isOfNode: Bool = kind == .ledger || FileLookup.mayExist(path + TableFiles.pageChecksumsFileSuffix)
+        let isOfNode = kind == .ledger || FileLookup.mayExist(path + TableFiles.pageChecksumsFileSuffix)
         let version = try Schema.checkCompatibility(connection, kind, suspectsDamage: isOfNode)
         return version == 0 ? nil : try body(connection)
     }

@@ -27,7 +27,7 @@ package enum StoppedReplicaVerification {
 
     /// Only a repair needs the directory. If it can't be made, that repair fails with the cause.
     private static func makeTemporaryDirectory() -> String {
-        var template: [CChar] = Array(((getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp") + "/decree-verify-XXXXXX").utf8CString)
+        var template = Array(((getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp") + "/decree-verify-XXXXXX").utf8CString)
         _ = mkdtemp(&template)
         return String(decoding: template.dropLast().map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
     }

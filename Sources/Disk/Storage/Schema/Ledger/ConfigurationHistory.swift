@@ -64,7 +64,7 @@ enum ReplicatedSettingsTable {
         guard let rows = try rows(connection) else { throw MembershipTables.damageError(connection.path) }
         if let newer = rows.last(where: { FeatureLevel(rawValue: $0.featureLevel) > .newest }) {
             let known = (1...FeatureLevel.newest.rawValue).map { FeatureLevel(rawValue: $0).release }
-            let isRelease: Bool = newer.minimumRequiredRelease.split(separator: ".").count == 3
+            let isRelease = newer.minimumRequiredRelease.split(separator: ".").count == 3
             guard isRelease, !known.contains(newer.minimumRequiredRelease) else { throw MembershipTables.damageError(connection.path) }
             throw StorageError(
                 .newerVersion,

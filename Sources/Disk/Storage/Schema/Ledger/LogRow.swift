@@ -27,7 +27,7 @@ enum LogRow {
         try statement.bind(Int64(entry.content.kind), at: 5)
         try statement.bind(entry.checksum(at: slotted.slot), at: 7)
         try statement.bind(place, at: 8)
-        let payload: [UInt8] = entry.content.payload
+        let payload = entry.content.payload
         try payload.span.withUnsafeBytes { (bytes) throws(StorageError) in
             try statement.bind(bytes, at: 6)
             try statement.run()

@@ -23,13 +23,13 @@ enum CrossShardTransactionTable: AuxiliaryStateTable {
         let put = try connection.prepare(
             "INSERT INTO transaction_parts (id, state, slot, time, participants, checksum, bytes) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)")
         for (id, part) in changes.parts {
-            let name: String = id.description
+            let name = id.description
             try remove.run(with: name)
             try unlock.run(with: name)
             guard let part else { continue }
-            let open: OpenTransaction = part.open
-            let bytes: Bytes = part.bytes
-            let participants: String = open.participants.map(\.shard).joined(separator: " ")
+            let open = part.open
+            let bytes = part.bytes
+            let participants = open.participants.map(\.shard).joined(separator: " ")
             try put.binding(bytes, at: 7) { () throws(StorageError) in
                 try put.run(with: name, "\(open.state)", open.slot, part.time, participants, RowChecksum.of(transactionRecord: bytes))
             }
@@ -42,7 +42,7 @@ enum CrossShardTransactionTable: AuxiliaryStateTable {
     static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> TransactionParts? {
         guard try connection.hasTable("transaction_parts") else { return TransactionParts() }
         let parts: [TransactionPart]? = try connection.checkedRows("SELECT checksum, bytes FROM transaction_parts") { row in
-            let bytes: Bytes = row.bytes(1)
+            let bytes = row.bytes(1)
             return RowChecksum.of(transactionRecord: bytes) == row.unsigned(0) ? try? TransactionPart(bytes: bytes) : nil
         }
         let floors: [UInt64]? = try connection.checkedRows("SELECT checksum, number FROM transaction_floor") { row in

@@ -26,7 +26,7 @@ enum KeyTransferTable: AuxiliaryStateTable {
     static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> [KeyTransfer]? {
         guard try connection.hasTable("key_transfers") else { return [] }
         // A backup from an earlier release may lack the column `copy`.
-        let hasCopy: Bool = try connection.integer("SELECT count(*) FROM pragma_table_info('key_transfers') WHERE name = 'copy'") == 1
+        let hasCopy = try connection.integer("SELECT count(*) FROM pragma_table_info('key_transfers') WHERE name = 'copy'") == 1
         let select =
             "SELECT receiver, first_key, end_key, stage, attempt, slots_before, checksum, \(hasCopy ? "copy" : "NULL") FROM key_transfers"
         return try connection.checkedRows(select) { row in

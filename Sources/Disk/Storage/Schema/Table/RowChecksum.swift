@@ -63,7 +63,7 @@ package enum RowChecksum {
     package static func of(_ machine: StateMachine, addedTo rowsHash: UInt64) -> UInt64 {
         let absentKeys = machine.absentKeys.versions.reduce(rowsHash) { $0 &+ of(absentKey: $1.key, version: $1.value) }
         let deferred = machine.deferred.checksums.reduce(absentKeys) { $0 &+ Checksum.combine($1.value, $1.key) }
-        let parts: TransactionParts = machine.deferred.parts
+        let parts = machine.deferred.parts
         let withParts: UInt64 = parts.all.reduce(deferred &+ of(transactionNumberFloor: parts.floor)) {
             $0 &+ of(transactionRecord: $1.bytes)
         }

@@ -84,11 +84,11 @@ struct TableState: Hashable {
         // less.
         let areFew: Bool =
             try connection.integer("SELECT 16 * count(*) < (SELECT key_count FROM state) FROM key_values WHERE expires_at IS NOT NULL") == 1
-        let source: String = areFew ? "key_values" : "key_values NOT INDEXED"
+        let source = areFew ? "key_values" : "key_values NOT INDEXED"
         let rows: Statement = try connection.prepare(
             "SELECT key, expires_at, kind, CASE kind WHEN 1 THEN value END FROM \(source) WHERE expires_at IS NOT NULL")
         while try rows.step() {
-            let ttl: RowTTL? = RowTTL(rows.optional(1), Collection.Kind(column: rows.integer(2)), rows.bytes(3))
+            let ttl = RowTTL(rows.optional(1), Collection.Kind(column: rows.integer(2)), rows.bytes(3))
             counts.replace(nil, with: ttl, of: rows.bytes(0))
         }
         let update: Statement = try connection.prepare("UPDATE state SET ttl_counts = ?1")

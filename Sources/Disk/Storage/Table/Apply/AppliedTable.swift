@@ -99,7 +99,7 @@ struct AppliedTable: ~Copyable {
         environment: StorageEnvironment,
         slotsPerTableHash: UInt64
     ) {
-        let isReplaying: Bool = isRollingForward || !rest.isEmpty
+        let isReplaying = isRollingForward || !rest.isEmpty
         self.path = path
         self.slotsPerTableHash = slotsPerTableHash
         readCostPerTimeSlice = environment.limits.elementsReadBeforeYield
@@ -237,7 +237,7 @@ struct AppliedTable: ~Copyable {
         guard meetsReadRequirements(point) || mayOvertakeBacklog(query, at: point), !nonRowState.machine.deferred.lock(query) else {
             return nil
         }
-        let time: ReadTime = convertedToShardTime(point.readTime)
+        let time = convertedToShardTime(point.readTime)
         if case .get(let key) = query {
             guard nonRowState.machine.transfers.serves(key) else { return .failed(.keysElsewhere) }
             return rows.answerGetInline(of: key, until: time.groupClockMilliseconds)
@@ -276,7 +276,7 @@ struct AppliedTable: ~Copyable {
 
     mutating func readInline(at point: InlineReadRequirements, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
         guard meetsReadRequirements(point) else { return nil }
-        let time: ReadTime = convertedToShardTime(point.readTime)
+        let time = convertedToShardTime(point.readTime)
         return Self.readInline(at: time.groupClockMilliseconds, nonRowState.machine, &rows) { read($0, $1) }
     }
 
@@ -340,7 +340,7 @@ struct AppliedTable: ~Copyable {
         diskReadsStartedUpTo = entries.last?.slot ?? .none
         prefetchIntoCPUCache(of: entries[...])
         var missing: [HashedKey] = []
-        var mayWriteCollections: Bool = false
+        var mayWriteCollections = false
         for slotted in entries {
             slotted.entry.forFirstKeyOfEachCommand { if rows.startDiskReads(Key($0), missing: &missing) { mayWriteCollections = true } }
         }
@@ -479,7 +479,7 @@ struct AppliedTable: ~Copyable {
         // Try the later queued reads too, and ignore the results. This makes the disk fetch their pages while the first read waits for its
         // own.
         if waitingReads.diskPollBackoff.isFirstPollForPage {
-            let queries: [Query] = waitingReads.upcomingQueries
+            let queries = waitingReads.upcomingQueries
             var keys: [Key] = []
             for query in queries where keys.count < Self.lookAheadKeyCount {
                 keys += query.keys.all.prefix(Self.lookAheadKeyCount - keys.count)
@@ -624,7 +624,7 @@ struct AppliedTable: ~Copyable {
         default: break
         }
         do {
-            let wasBusy: Bool = !nonRowState.machine.deferred.isIdle
+            let wasBusy = !nonRowState.machine.deferred.isIdle
             eventRecorder.tracer?.willApply(command, at: slot, stamp)
             let outcome = try nonRowState.machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows) { [eventRecorder] in
                 try eventRecorder.record($0, &$1)

@@ -67,7 +67,7 @@ final class ApplyEventRecorder {
 
     func takeTransactionRecordChanges(all: @autoclosure () -> [OpenTransaction]) -> TransactionRecordChanges? {
         guard mustReportAllOpenTransactions || !changedTransactionRecords.isEmpty else { return nil }
-        let changed: [TransactionID: OpenTransaction?] = exchange(&changedTransactionRecords, with: [:])
+        let changed = exchange(&changedTransactionRecords, with: [:])
         return exchange(&mustReportAllOpenTransactions, with: false)
             ? TransactionRecordChanges(all: all()) : TransactionRecordChanges(changed)
     }

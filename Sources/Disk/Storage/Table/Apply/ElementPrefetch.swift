@@ -38,7 +38,7 @@ struct ElementPrefetch {
         batchesToRehearseWhole = max(0, batchesToRehearseWhole - 1)
         rows.fileReader.beginSharedTransaction()
         for slotted in exchange(&entries, with: []) {
-            var hasLargeCollection: Bool = false
+            var hasLargeCollection = false
             slotted.entry.forFirstKeyOfEachCommand {
                 hasLargeCollection = hasLargeCollection || rows.hasLargeCollectionInMemory(of: Key($0))
             }

@@ -37,10 +37,10 @@ struct ExpiryReporter {
         let due = try rows.takeExpiredKeys(
             at: machine.clockOffset.shardTime(of: time), extraWork: onlyDebt ? 0 : KeyRemovalCost.keysPerLogEntryMax)
         try rows.fileReader.endSharedTransaction()
-        let keys: [Key] = due.keys + takeUnlockedExpiredKeys(machine)
-        let expired: [Key] = keys.filter(machine.transfers.serves)
+        let keys = due.keys + takeUnlockedExpiredKeys(machine)
+        let expired = keys.filter(machine.transfers.serves)
         if expired.count < keys.count, keyTransfersAtFirstSkippedKey == nil { keyTransfersAtFirstSkippedKey = machine.transfers }
-        var found: KeyExpiryReport = makeReport(next: rows.nextExpiryTime, expired: expired, rows, machine)
+        var found = makeReport(next: rows.nextExpiryTime, expired: expired, rows, machine)
         found.expiredHashFieldCounts = due.fieldCounts
         return found
     }
@@ -60,7 +60,7 @@ struct ExpiryReporter {
 
     private mutating func takeUnlockedExpiredKeys(_ machine: StateMachine) -> [Key] {
         guard !lockedExpiredKeys.isEmpty, lockedExpiredKeys.count <= Self.lockedExpiredKeysMax else { return [] }
-        let freed: [Key] = lockedExpiredKeys.filter { !machine.deferred.use($0) }
+        let freed = lockedExpiredKeys.filter { !machine.deferred.use($0) }
         lockedExpiredKeys.removeAll { !machine.deferred.use($0) }
         return freed
     }
@@ -100,7 +100,7 @@ struct ExpiryReporter {
     private mutating func makeReport(next: UInt64?, expired: [Key]?, _ rows: OverlaidRows, _ machine: StateMachine) -> KeyExpiryReport {
         reportedNextExpiryTime = next
         hasReportedExpiryBehindWrites = rows.isExpiryBehindWrites
-        let offset: ClockOffset = machine.clockOffset
+        let offset = machine.clockOffset
         var report = KeyExpiryReport(
             newestAppliedEntryTime: offset.groupTime(of: rows.time), nextKeyExpiryTime: next.map(offset.groupTime), expiredKeys: expired)
         report.removalsLagBehindTTLWrites = hasReportedExpiryBehindWrites

@@ -27,11 +27,11 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
     private static let overheadBytes: Int = 136
 
     static func make(_ row: InMemoryRow?, at key: HashedKey) -> CachedRow {
-        let shortCount: Int = embeddedValueLength(of: row)
+        let shortCount = embeddedValueLength(of: row)
         let buffer: ManagedBuffer<Header, UInt8> = create(minimumCapacity: key.bytes.count + shortCount) { _ in
             Header(keyLength: UInt32(key.bytes.count), embeddedValueLength: UInt32(shortCount))
         }
-        let cached: CachedRow = unsafeDowncast(buffer, to: CachedRow.self)
+        let cached = unsafeDowncast(buffer, to: CachedRow.self)
         cached.withUnsafeMutablePointerToElements { $0.initialize(from: key.bytes, count: key.bytes.count) }
         cached.store(row)
         return cached

@@ -36,7 +36,7 @@ package struct HintLayout: Hashable {
 
     /// Returns a better layout, or nil if this one is good enough. A change loses all hints, so it has to be rare.
     func replacement(for demand: Demand) -> HintLayout? {
-        let best: HintLayout = Self.best(for: demand)
+        let best = Self.best(for: demand)
         let isOutgrown: Bool =
             holdsAllKeys
             ? demand.keyCount > slotCount - slotCount / 12 : best.holdsAllKeys || best.slotCount > 2 * slotCount
@@ -47,7 +47,7 @@ package struct HintLayout: Hashable {
 
     private static func best(for demand: Demand) -> HintLayout {
         let (keyCount, largestID) = (Int(min(demand.keyCount, countMax)), min(demand.largestID, countMax))
-        let idBits: Int = max(UInt64.bitWidth - (largestID + largestID / 4).leadingZeroBitCount, 16)
+        let idBits = max(UInt64.bitWidth - (largestID + largestID / 4).leadingZeroBitCount, 16)
         let (wide, narrow) = ((idBits + fingerprintBits.ample + 7) / 8, (idBits + fingerprintBits.fewest + 7) / 8)
         func layout(slots: Int, of slotBytes: Int, isForAll: Bool) -> HintLayout {
             HintLayout(slotCount: min(slots, Int(UInt32.max)), slotBytes: slotBytes, idBits: idBits, holdsAllKeys: isForAll)
@@ -55,7 +55,7 @@ package struct HintLayout: Hashable {
         // Each layout stays a little below its limit, so that a slowly falling limit does not replace it again and again.
         let (bytes, bytesForAll) = (demand.bytesMax / 32 * 31, demand.bytesMaxForAllKeys / 32 * 31)
         if (2 * keyCount + 1024) * wide <= bytes { return layout(slots: 2 * keyCount + 1024, of: wide, isForAll: true) }
-        let slots: Int = min(max(keyCount + keyCount / 4, bytes / narrow), bytesForAll / narrow)
+        let slots = min(max(keyCount + keyCount / 4, bytes / narrow), bytesForAll / narrow)
         if slots > keyCount + keyCount / 8 { return layout(slots: slots, of: narrow, isForAll: true) }
         return layout(slots: bytes / wide, of: wide, isForAll: false)
     }

@@ -35,7 +35,7 @@ package struct HintScan: Sendable {
         guard let first = nextKey.take(),
             let statements = try? ReadStatements(path: path, cacheBytes: Self.pageCacheBytes, vfs: vfs, checksums: checksums)
         else { return hints }
-        var byteCount: Int = 0
+        var byteCount = 0
         var next: Key?
         try? statements.forEachKey(from: first) { id, key in
             if byteCount >= Self.stepBytesMax {

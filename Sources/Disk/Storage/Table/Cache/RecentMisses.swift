@@ -6,7 +6,7 @@ struct RecentMisses {
     /// Records a miss, and returns whether the cache should admit the item.
     mutating func admitAfterMiss(of hash: UInt32, cacheBytes: Int, bytesMax: Int) -> Bool {
         guard cacheBytes > bytesMax / 8 * 7 else { return true }
-        let wanted: Int = max(bytesMax / 1024, 16)
+        let wanted = max(bytesMax / 1024, 16)
         if !(wanted / 2...wanted * 2).contains(hashes.count) { hashes = Array(repeating: 0, count: wanted) }
         return exchange(&hashes[Int(hash) % hashes.count], with: hash) == hash
     }

@@ -40,7 +40,7 @@ final class RowCache {
     }
 
     func put(_ row: InMemoryRow?, at key: HashedKey) {
-        let found: (bucket: Int, item: CachedRow)? = find(key)
+        let found = find(key)
         // Don't cache a very long value, which would evict all others. Remove the key's outdated row instead.
         guard row?.value.count ?? 0 <= max(bytesMax / 4, 1 << 20) else { return found.map { remove($1, at: $0) } ?? () }
         var cached: CachedRow
@@ -64,7 +64,7 @@ final class RowCache {
     /// briefly, since the same command may ask for it again.
     func addAfterMiss(_ row: InMemoryRow?, at key: HashedKey) {
         guard bytesMax > 0 else { return }
-        let isAdmitted: Bool = recentMisses.admitAfterMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)
+        let isAdmitted = recentMisses.admitAfterMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)
         while unadmittedRowBytes > min(bytesMax / 16, 1 << 20), let oldest = unadmittedRows.popFirst() {
             unadmittedRowBytes -= oldest.byteCount
             if let (bucket, cached) = rows.find(oldest.hash, where: { $0.header.wasRefusedAdmission }) { evict(cached, at: bucket) }

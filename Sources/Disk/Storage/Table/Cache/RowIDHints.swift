@@ -37,7 +37,7 @@ package struct RowIDHints {
         guard layout.slotCount > 0, id <= layout.idMask else { return }
         if storage.isEmpty { storage = Array(repeating: 0, count: (layout.slotCount + Self.slotsSearched) * layout.slotBytes + 8) }
         let (matching, free) = search(for: hash)
-        let slot: Int = matching ?? free ?? layout.firstSlot(of: hash) + Int(id % UInt64(Self.slotsSearched))
+        let slot = matching ?? free ?? layout.firstSlot(of: hash) + Int(id % UInt64(Self.slotsSearched))
         self[slot] = layout.fingerprint(of: hash) << layout.idBits | id
     }
 
@@ -72,7 +72,7 @@ package struct RowIDHints {
         return storage.withUnsafeBytes { bytes in
             var free: Int = .max
             for slot in first..<first + Self.slotsSearched {
-                let hint: UInt64 = Self.word(at: slot &* slotBytes, in: bytes) & slotMask
+                let hint = Self.word(at: slot &* slotBytes, in: bytes) & slotMask
                 if hint & fingerprintMask == wanted, hint != 0 { return (slot, nil) }
                 free = min(free, hint == 0 ? slot : .max)
             }
@@ -81,7 +81,7 @@ package struct RowIDHints {
     }
 
     private func prefetchSlots(of hash: UInt32) {
-        let offset: Int = layout.firstSlot(of: hash) * layout.slotBytes
+        let offset = layout.firstSlot(of: hash) * layout.slotBytes
         storage.withUnsafeBytes { CPUPrefetch.bytes(at: $0.baseAddress.map { $0 + offset }, count: Self.slotsSearched * layout.slotBytes) }
     }
 
@@ -90,7 +90,7 @@ package struct RowIDHints {
         set {
             let (offset, mask) = (slot * layout.slotBytes, layout.slotMask)
             storage.withUnsafeMutableBytes { bytes in
-                let word: UInt64 = Self.word(at: offset, in: UnsafeRawBufferPointer(bytes)) & ~mask | newValue
+                let word = Self.word(at: offset, in: UnsafeRawBufferPointer(bytes)) & ~mask | newValue
                 bytes.storeBytes(of: word.littleEndian, toByteOffset: offset, as: UInt64.self)
             }
         }

@@ -76,7 +76,7 @@ struct PendingChecksumHistory: Sendable {
     /// Computes and adds up the checksums that were still put off at `slot`. Returns nil if a version that it needs was discarded.
     func totalOfPendingChecksums(at slot: Slot) -> UInt64? {
         guard !slotsWithDiscardedVersions.contains(where: { $0.contains(slot) }) else { return nil }
-        var sum: UInt64 = currentVersionByRowID.values.reduce(0) { $1.since <= slot ? $0 &+ $1.row.checksum : $0 }
+        var sum = currentVersionByRowID.values.reduce(0) { $1.since <= slot ? $0 &+ $1.row.checksum : $0 }
         let wanted = Set<UInt64>(pastVersions.lazy.filter { $0.slotsWhileCurrent.contains(slot) }.map(\.rowID))
         var strings: [UInt64: Bytes] = [:]
         for version in pastVersions.reversed() where version.slotsWhileCurrent.upperBound > slot && wanted.contains(version.rowID) {
@@ -98,12 +98,12 @@ struct PendingChecksumHistory: Sendable {
     }
 
     private mutating func discardOldestVersion() {
-        let version: RowVersion = pastVersions.removeFirst()
+        let version = pastVersions.removeFirst()
         if case .wholeString = version.content { lastVersionIndexByRowID[version.rowID] = nil }
         discardedVersionCount += 1
         byteCount -= version.content.byteCount
         invariant(byteCount >= 0, "a version gives back no more bytes than it has added")
-        var start: Slot = version.slotsWhileCurrent.lowerBound
+        var start = version.slotsWhileCurrent.lowerBound
         while let lost = slotsWithDiscardedVersions.last, lost.upperBound >= start {
             start = min(start, slotsWithDiscardedVersions.removeLast().lowerBound)
         }

@@ -64,7 +64,7 @@ struct RowsHashHistory: Sendable {
         else {
             return nil
         }
-        let hash: UInt64 = sum &+ hashAtEachSlot[hashAtEachSlot.count - 1 - slot.distance(to: lastSlot)]
+        let hash = sum &+ hashAtEachSlot[hashAtEachSlot.count - 1 - slot.distance(to: lastSlot)]
         if recentlyRequestedHashes.count == Self.requestedHashesMax { recentlyRequestedHashes.removeFirst() }
         recentlyRequestedHashes.append((slot, hash))
         return hash

@@ -61,7 +61,7 @@ enum TableCheck {
         let rows = try connection.prepare(
             "SELECT \(ReadStatements.columnsToVerifyChecksum), typeof(key) || typeof(value) = 'blobblob' FROM key_values")
         while try rows.step() {
-            let key: Key = rows.bytes(1)
+            let key = rows.bytes(1)
             state.keyCount += 1
             state.largestRowID = max(state.largestRowID, rows.unsigned(0))
             state.keyCountsOfNonzeroDatabases.add(1, of: key)

@@ -89,7 +89,7 @@ struct PageChecksumLoader {
         if isUnreleased { try Schema.upgrade(connection, .table) }
         // Drop what users have added to the schema. A user's index may need a collation or a function that only their SQLite shell has, and
         // the check would mistake that for damage.
-        let restored: [String] = try DerivedSchema.restore(in: connection, .table)
+        let restored = try DerivedSchema.restore(in: connection, .table)
         restored.forEach(noticed)
         return try ManualSchemaAdditions.dropIfAny(connection) || isUnreleased || !restored.isEmpty
     }

@@ -63,9 +63,9 @@ package struct KeyIndex<Item> {
     package mutating func remove(at bucket: Int) {
         count -= 1
         // A look-up stops at an empty bucket. So move back each later item whose probe sequence crosses the gap, or it would be lost.
-        let mask: Int = buckets.count - 1
-        var gap: Int = bucket
-        var index: Int = (gap + 1) & mask
+        let mask = buckets.count - 1
+        var gap = bucket
+        var index = (gap + 1) & mask
         while case .some = buckets[index].item {
             if (index - Int(buckets[index].hash)) & mask >= (index - gap) & mask {
                 buckets.swapAt(gap, index)
@@ -85,7 +85,7 @@ package struct KeyIndex<Item> {
     }
 
     private mutating func resize(to bucketCount: Int) {
-        let full: [Bucket] = buckets
+        let full = buckets
         buckets = Array(repeating: Bucket(), count: bucketCount)
         for bucket in full { if case .some = bucket.item { putInFreeBucket(bucket) } }
     }

@@ -27,7 +27,7 @@ extension OverlaidRows {
         for section in memory.subkeyBounds.takeSectionsToRefresh() {
             // Don't look up the first and last subkey where they would not help. A list's row already stores them, and no command pops a
             // hash's fields from one end.
-            let isNeedless: Bool = collection.kind == .list || collection.kind == .hash && section.firstSubkeyByte == MemberSubkey.tag
+            let isNeedless = collection.kind == .list || collection.kind == .hash && section.firstSubkeyByte == MemberSubkey.tag
             if !isNeedless || section.collectionID != collection.id { try refreshSubkeyBounds(of: section) }
         }
     }
@@ -81,13 +81,13 @@ extension OverlaidRows {
     /// Reads, caches and returns the first element of a range in a collection's internal index. A backward search begins at a random
     /// position, so it also caches the neighbours on both sides for later searches.
     private func readAndCacheFirstElement(in range: ElementRange, of collection: UInt64) throws -> [Element] {
-        let layers: [SortedMap] = elementChangesInMemory(of: collection)
+        let layers = elementChangesInMemory(of: collection)
         func cache(_ range: ElementRange, limit: Int) throws -> [Element] {
-            let found: [Element] = try elements(in: range, of: collection, layers, limit: limit)
+            let found = try elements(in: range, of: collection, layers, limit: limit)
             elementCache.addReadResult(found, in: range, of: collection, limit: limit)
             return found
         }
-        let found: [Element] = try cache(range, limit: 1)
+        let found = try cache(range, limit: 1)
         let ascending = ElementRange(from: range.lower, to: range.upper)
         guard range.isReversed, let first = found.first, let above = elementCache.readAheadRange(of: ascending, found) else { return found }
         for side in [range.following(first.subkey), above] where !side.isEmpty { _ = try cache(side, limit: Self.neighboursToCachePerSide) }

@@ -19,7 +19,7 @@ extension OverlaidRows {
     }
 
     mutating func addExpiryWorkDebt(_ work: Int) {
-        let now: UInt64 = time
+        let now = time
         memory.expiryQueue?.addExpiryWorkDebt(work, at: now)
     }
 
@@ -33,7 +33,7 @@ extension OverlaidRows {
         var keys: [Key] = []
         var fieldCounts: [Key: Int] = [:]
         var taken: ExpiringRow.Position?
-        var workLeft: Int = max(queue.expiryWorkDebt, 0) + extraWork
+        var workLeft = max(queue.expiryWorkDebt, 0) + extraWork
         while true {
             if queue.needsMoreRowsLoaded { queue.addLoadedRows(try loadExpiringRows(after: queue.loadedUpTo)) }
             guard let next = queue.first else { break }

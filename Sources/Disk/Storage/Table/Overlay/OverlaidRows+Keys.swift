@@ -25,8 +25,8 @@ extension OverlaidRows {
                 if found.isOverLimit { return nil }
             }
         }
-        var next: Key? = memory.hasAllRowsInMemory ? nil : prefix
-        var pageLimit: Int = min(limit + 1, Self.filePageKeysMax)
+        var next = memory.hasAllRowsInMemory ? nil : prefix
+        var pageLimit = min(limit + 1, Self.filePageKeysMax)
         while let first = next, !found.isOverLimit {
             let page = try fileReader.statementsForLookUp().keys(withPrefix: prefix, from: first, limit: pageLimit)
             try costMeter.addReadCost(page.count)

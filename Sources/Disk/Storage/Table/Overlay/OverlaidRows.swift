@@ -89,13 +89,13 @@ struct OverlaidRows: Rows {
     mutating func resizeCaches(byteCount: Int) throws(StorageError) {
         bytesPerCache = byteCount
         adaptHints()
-        let pages: Int = max(byteCount - rowCache.rowIDHints.byteCount, byteCount / 4)
-        let each: Int = max(3 * byteCount - pages - rowCache.rowIDHints.byteCount, 0) / 2
-        let rowsWant: Int = rowCache.byteCount + each / 4
-        let elementsWant: Int = elementCache.byteCount + each / 4
-        let rows: Int = min(rowsWant, max(each, 2 * each - elementsWant))
-        let elements: Int = min(elementsWant, max(each, 2 * each - rowsWant))
-        let spare: Int = (2 * each - rows - elements) / 2
+        let pages = max(byteCount - rowCache.rowIDHints.byteCount, byteCount / 4)
+        let each = max(3 * byteCount - pages - rowCache.rowIDHints.byteCount, 0) / 2
+        let rowsWant = rowCache.byteCount + each / 4
+        let elementsWant = elementCache.byteCount + each / 4
+        let rows = min(rowsWant, max(each, 2 * each - elementsWant))
+        let elements = min(elementsWant, max(each, 2 * each - rowsWant))
+        let spare = (2 * each - rows - elements) / 2
         rowCache.resize(bytesMax: rows + spare)
         elementCache.resize(bytesMax: elements + spare)
         try fileReader.resizePageCache(byteCount: pages)
@@ -230,8 +230,8 @@ struct OverlaidRows: Rows {
     /// Reads the row of a key that is not in memory from the file, and caches the result. A row whose string exceeds `valueBytesMax` comes
     /// without its value, and is not cached.
     func fetchFromFile(_ key: HashedKey, valueBytesMax: Int) throws -> RowReadFromFile? {
-        let hint: UInt64? = rowCache.rowIDHints.probableRowID(of: key.hash)
-        let found: RowReadFromFile? = try fileReader.statementsForLookUp().row(of: key.bytes, hint: hint, valueBytesMax: valueBytesMax)
+        let hint = rowCache.rowIDHints.probableRowID(of: key.hash)
+        let found = try fileReader.statementsForLookUp().row(of: key.bytes, hint: hint, valueBytesMax: valueBytesMax)
         if let found, found.rowID != hint { rowCache.rowIDHints.countLookUpWithoutHint() }
         if case .whole(let row)? = found {
             rowCache.addAfterMiss(row, at: key)
@@ -417,7 +417,7 @@ struct OverlaidRows: Rows {
     mutating func put(_ key: [UInt8], _ content: RowContent, _ expiry: Expiry, _ slot: UInt64) throws {
         let kind = content.kind
         let hashed = HashedKey(key)
-        var found: RowHeader? = try header(of: hashed)
+        var found = try header(of: hashed)
         trackKeyChange(key, isRemoved: false, isNew: found.map { isExpiredOrFlushed($0, of: key) } ?? true)
         if let old = found, old.kind != kind || isExpiredOrFlushed(old, of: key) {
             try removeRowAndElements(old, hashed)
@@ -425,7 +425,7 @@ struct OverlaidRows: Rows {
         }
         let id = found?.id ?? memory.largestRowID + 1
         let createdSlot = found?.createdSlot ?? slot
-        let oldTTL: RowTTL? = found?.ttl
+        let oldTTL = found?.ttl
         let keyExpiresAt: UInt64? =
             switch expiry {
             case .never: nil
@@ -435,7 +435,7 @@ struct OverlaidRows: Rows {
         let (value, expiresAt) = content.row(expiresAt: keyExpiresAt)
         let seed: UInt64 = RowChecksum.checksumWithoutValue(
             id: id, key: key, kind: kind.kindColumnValue, createdSlot: createdSlot, modifiedSlot: slot, expiresAt: expiresAt)
-        let checksum: UInt64 = computeOrPostponeChecksum(of: value, seed: seed, at: hashed, id: id)
+        let checksum = computeOrPostponeChecksum(of: value, seed: seed, at: hashed, id: id)
         let row = InMemoryRow(
             id: id, value: value, kind: kind, createdSlot: createdSlot, modifiedSlot: slot, expiresAt: expiresAt, checksum: checksum)
         if let expiresAt {

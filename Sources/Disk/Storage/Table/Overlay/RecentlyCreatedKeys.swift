@@ -17,7 +17,7 @@ struct RecentlyCreatedKeys: Sendable {
     private func ringIndex(of id: UInt64) -> Int { Int((id &- largestRowIDAtOpening &- 1) % UInt64(Self.rememberedKeysMax)) }
 
     mutating func add(_ key: HashedKey, id: UInt64) {
-        let index: Int = ringIndex(of: id)
+        let index = ringIndex(of: id)
         while keyHashRing.count <= index { keyHashRing.append(0) }
         keyHashRing[index] = key.hash
     }

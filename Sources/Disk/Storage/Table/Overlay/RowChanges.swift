@@ -88,7 +88,7 @@ struct RowChanges: Sendable {
 
     mutating func removeElements(of collection: Collection) {
         if let changes: SortedMap = elementChangesByCollection.removeValue(forKey: collection.id) {
-            let byteCount: Int = changes.byteCount + changes.count * Self.entryOverheadBytes
+            let byteCount = changes.byteCount + changes.count * Self.entryOverheadBytes
             elementBytes -= byteCount
             if collection.id <= largestRowIDBeforeChanges { changeCountInExistingCollections -= changes.count }
             if changes.count > Self.largeCollectionElementCount {
@@ -113,7 +113,7 @@ struct RowChanges: Sendable {
 
     /// Returns the created rows with ids above `id`. They are those of `database`, which is not the first, or of all databases if it is nil.
     func createdRows(after id: UInt64, onlyIn database: DecreeRows.Database?) -> ArraySlice<(id: UInt64, key: Key)> {
-        let rows: [(id: UInt64, key: Key)] = database.map { createdRowsByDatabase[$0] ?? [] } ?? createdRows
+        let rows = database.map { createdRowsByDatabase[$0] ?? [] } ?? createdRows
         var low = 0
         var high = rows.count
         while low < high {

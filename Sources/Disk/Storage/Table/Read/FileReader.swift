@@ -93,7 +93,7 @@ final class FileReader {
             }
             openStatements.connection.setBusyTimeout(milliseconds: 0)
         }
-        let reader: ReadStatements = try open()
+        let reader = try open()
         if lookUpsShareTransaction, !reader.connection.isInTransaction { try reader.begin.run() }
         return reader
     }

@@ -46,7 +46,7 @@ struct InlineReadView: ReadableRows {
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] { throw CannotRunInline() }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        let value: Bytes? = try rows.pointee.withoutCopyingSelf { try $0.element(at: subkey, of: collection) }
+        let value = try rows.pointee.withoutCopyingSelf { try $0.element(at: subkey, of: collection) }
         try chargeToBudget(Self.bytesChargedPerLookUp + subkey.count + (value?.count ?? 0))
         return value
     }
@@ -80,7 +80,7 @@ extension OverlaidRows {
     mutating func readInline<Answer>(at time: UInt64, _ read: (InlineReadView) throws -> Answer) -> Answer? {
         let time = time <= memory.logTimeMilliseconds || isNothingExpired(at: time) ? memory.logTimeMilliseconds : time
         var budget = InlineReadView.readBudgetBytes
-        let effortBefore: Int = costMeter.costUnits
+        let effortBefore = costMeter.costUnits
         isRunningQueryOrJob = true
         fileReader.beginSharedTransaction()
         fileReader.enterNonblockingMode(pagesMax: pagesPerInlineReadMax)
@@ -99,7 +99,7 @@ extension OverlaidRows {
     /// since the answer shares the value's storage. A `PagedString` is refused, since its chunks would have to be copied.
     mutating func answerGetInline(of key: Key, until time: UInt64) -> Outcome? {
         readInline(at: time) { view in
-            let row: InMemoryRow? = try view.rows.pointee.withoutCopyingSelf { try $0.rowOrThrowIfExpiring(of: key, by: time) }
+            let row = try view.rows.pointee.withoutCopyingSelf { try $0.rowOrThrowIfExpiring(of: key, by: time) }
             if row?.value.isPaged == true { throw InlineReadView.CannotRunInline() }
             return row?.kind == nil ? .value(row?.value.bytes) : .failed(.wrongKind)
         }

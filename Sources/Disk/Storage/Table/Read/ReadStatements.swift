@@ -83,7 +83,7 @@ final class ReadStatements {
                     collectionHeader: [])
                 return .withoutValue(header, length: length)
             }
-            let value: Bytes = select.bytes(6)
+            let value = select.bytes(6)
             let computed: UInt64 = value.withUnsafeBytes {
                 RowChecksum.of(
                     id: id, key: key, value: $0, kind: kind, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt)

@@ -46,7 +46,7 @@ package final class KeyChangeTracer: ReplayTracer {
         if !isLast, case .write(let write) = mutation, (write.operation as? Flush)?.database == DecreeRows.Database(of: key) {
             lastFlushCommand = origin(ofWriteAt: slot)
         }
-        let changes: TracedChanges = rows.takeTracedChanges()
+        let changes = rows.takeTracedChanges()
         if doesShardServeKey, changes.removesAllKeys || changes.keys.contains(where: key.isSame(as:)) {
             unfinishedLongCommandChange = (slot, (unfinishedLongCommandChange.take()?.elements ?? []) + changes.elements)
         }

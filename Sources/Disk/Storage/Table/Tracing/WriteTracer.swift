@@ -40,12 +40,12 @@ package final class WriteTracer: ReplayTracer {
     override func willApplyWrite(_ mutation: Mutation, at slot: Slot, position: Int?, _ rows: borrowing OverlaidRows) throws {
         try super.willApplyWrite(mutation, at: slot, position: position, rows)
         guard let write = write(mutation, at: slot), running.insert(slot).inserted else { return }
-        let before: OverlaidRows = copy rows
+        let before = copy rows
         try observer.willWrite(write, in: transfers) { before }
     }
 
     override func didApplyWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, isRefused: Bool, _ rows: inout OverlaidRows) throws {
-        let changes: TracedChanges = rows.takeTracedChanges()
+        let changes = rows.takeTracedChanges()
         guard var write = write(mutation, at: slot) else { return }
         write.isRefused = isRefused
         if isLast { running.remove(slot) }

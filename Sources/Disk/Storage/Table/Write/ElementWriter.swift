@@ -50,8 +50,8 @@ struct ElementWriter: ~Copyable {
         if value.count > Self.inRowValueBytesMax {
             longValueID = try insertLongValue.binding(value, at: 1) { () throws(StorageError) in try insertLongValue.runInserting() }
         }
-        let inline: Bytes = longValueID == nil ? value : []
-        let checksum: UInt64 = Element.checksum(place, value)
+        let inline = longValueID == nil ? value : []
+        let checksum = Element.checksum(place, value)
         if try tryUpserting(inline, longValueID, checksum, at: place, of: collection) { return }
         try Self.bindAndRun(deleteElement, place, collection)
         guard try tryUpserting(inline, longValueID, checksum, at: place, of: collection) else {

@@ -78,7 +78,7 @@ struct RowWriter: ~Copyable {
 
     /// Runs an insert or an update for `row`, and returns whether it has changed a row of the file.
     private static func tryWritingRow(_ row: InMemoryRow, by statement: borrowing Statement) throws(StorageError) -> Bool {
-        let bytes: Bytes = row.value.bytes
+        let bytes = row.value.bytes
         return try bytes.span.withUnsafeBytes { (value) throws(StorageError) in
             try statement.bind(value, at: 2)
             try statement.bind(row.modifiedSlot, at: 3)

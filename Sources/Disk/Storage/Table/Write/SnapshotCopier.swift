@@ -79,14 +79,14 @@ extension TableFile {
         guard let copied = snapshotCopier?.copiedPageCount else {
             throw StorageError(.busy, "\(path): the table was replaced meanwhile, or its writes needed the room")
         }
-        var pages: Int = SnapshotCopier.pagesPerStep
+        var pages = SnapshotCopier.pagesPerStep
         if case .last(let slot) = step {
             guard committedUpTo >= slot else { return .awaitsStalledBatchWrite }
             pages = Int(Int32.max)
         } else if try pageCount() <= copied + pages {
             return .needsBatchWriteBeforeLastStep
         }
-        let isDone: Bool? = try snapshotCopier?.copyReturningIsDone(pages: pages)
+        let isDone = try snapshotCopier?.copyReturningIsDone(pages: pages)
         // A sync would also write the earlier pages that each batch changes in the copy, again and again.
         do throws(StorageError) {
             if isDone == false { try environment.fileSystem.writeBehind(path, upTo: UInt64(copied * DatabaseKind.pageBytes)) }

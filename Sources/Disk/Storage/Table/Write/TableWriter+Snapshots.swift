@@ -34,7 +34,7 @@ extension TableWriter {
     /// snapshot, and returns how much space is lacking.
     private func reserveDiskSpace(forCopyAt path: String, _ file: inout TableFile) throws(StorageError) -> DiskShortage? {
         let byteCount = UInt64(try file.pageCount() * DatabaseKind.pageBytes)
-        let written: UInt64 = try environment.fileSystem.byteCount(of: path) ?? 0
+        let written = try environment.fileSystem.byteCount(of: path) ?? 0
         snapshotPathWithReservedSpace.withLock { $0 = path }
         guard let shortage = snapshotSpace.claimSpace(path, byteCount: byteCount, written: written) else { return nil }
         file.snapshotCopier = nil

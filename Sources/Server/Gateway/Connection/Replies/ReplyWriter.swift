@@ -113,7 +113,7 @@ final class ReplyWriter {
     private func write(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot) {
         defer { if let tracked = slot.trackingState, let client { writeInvalidations(after: tracked, client) } }
         guard !slot.isSuppressed else { return }
-        let start: Int = output.currentChunk.readableBytes
+        let start = output.currentChunk.readableBytes
         output.currentChunk.write(answer, in: slot.replyForm, as: slot.protocolVersion)
         if let command = slot.command, output.currentChunk.getInteger(at: output.currentChunk.readerIndex + start) == UInt8(ascii: "-") {
             gateway.latencyRecorder.countErrorReply(

@@ -12,7 +12,7 @@ final class StalledClientTimer {
     ) {
         guard timer == nil else { return }
         hasClientSentInput = false
-        let takenBytes: Int = output.measureBytesWrittenToSocket(context)
+        let takenBytes = output.measureBytesWrittenToSocket(context)
         timer = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
             timer = nil
             check(output.measureBytesWrittenToSocket(context) > takenBytes)

@@ -26,7 +26,7 @@ struct InboundBatches {
     /// Handles an apparent restart of the peer, whose packets now carry the process id `next`. Discards the subscriber counts of the
     /// previous process, and returns them as negative changes.
     mutating func switchToPeerProcess(_ next: UInt64) -> [TopicSubscriberCount] {
-        let changes: [TopicSubscriberCount] = discardPeerSubscriberCounts()
+        let changes = discardPeerSubscriberCounts()
         if let process = peerProcessID { resumePointsOfFormerProcesses.append((process, lastReceivedBatchNumber)) }
         peerProcessID = next
         lastReceivedBatchNumber = resumePointsOfFormerProcesses.first { $0.process == next }?.position ?? 0
@@ -56,7 +56,7 @@ struct InboundBatches {
     /// Skips the batches that the peer has dropped, and returns the channels that lost messages as a result. Dropped batches that had
     /// already arrived here lost nothing: only their acknowledgement did not reach the peer.
     mutating func skipDroppedBatches(_ gap: PubSubPacket.DroppedBatches) -> [PubSubPacket.ChannelMessageLoss] {
-        let before: UInt64 = lastReceivedBatchNumber
+        let before = lastReceivedBatchNumber
         lastReceivedBatchNumber = max(before, gap.throughBatchNumber)
         if gap.lastBatchWithSubscriberCounts > before { needsAllSubscriberCounts = true }
         return gap.lossesByChannel.filter { $0.lastDroppedBatchNumber > before }

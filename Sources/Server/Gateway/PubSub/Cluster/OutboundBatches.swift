@@ -93,7 +93,7 @@ struct OutboundBatches {
     }
 
     private mutating func dropOldestAndRecordLoss() {
-        let entry: EncodedBatch = removeOldestBatch()
+        let entry = removeOldestBatch()
         for publication in (try? PubSubBatch(bytes: entry.bytes))?.publications ?? [] {
             channelsWithLostMessages.recordDroppedMessage(
                 publication.topic, batchNumber: lastRemovedBatchNumber, batchCreatedAt: entry.createdAt, bytesMax: limits.lossReportBytesMax
@@ -102,7 +102,7 @@ struct OutboundBatches {
     }
 
     @discardableResult private mutating func removeOldestBatch() -> EncodedBatch {
-        let entry: EncodedBatch = unacknowledgedBatches.removeFirst()
+        let entry = unacknowledgedBatches.removeFirst()
         unacknowledgedBytes -= entry.bytesTowardBacklogLimit
         invariant(unacknowledgedBytes >= 0, "the size of the backlog includes each of its batches")
         lastRemovedBatchNumber += 1
@@ -124,7 +124,7 @@ struct OutboundBatches {
                     throughBatchNumber: lastRemovedBatchNumber, lastBatchWithSubscriberCounts: lastRemovedBatchWithSubscriberCounts,
                     lossesByChannel: channelsWithLostMessages.losses(at: now)))
         }
-        let entry: EncodedBatch = unacknowledgedBatches[Int(lastSentBatchNumber - lastRemovedBatchNumber)]
+        let entry = unacknowledgedBatches[Int(lastSentBatchNumber - lastRemovedBatchNumber)]
         lastSentBatchNumber += 1
         totalSentBytes += UInt64(entry.bytes.count + Self.overheadBytesPerBatch)
         return .batch(number: lastSentBatchNumber, ageMilliseconds: entry.createdAt.ageLowerBoundMilliseconds(at: now), bytes: entry.bytes)

@@ -59,7 +59,7 @@ extension PubSubBatch: ByteForm {
             (try Topic(from: &reader), Int(try reader.read(UInt32.self)))
         }
         publications = try reader.readList { (reader) throws(CodingError) -> Publication in
-            let isSharded: Bool = try reader.readFlag("whether a channel is sharded")
+            let isSharded = try reader.readFlag("whether a channel is sharded")
             return Publication(channel: try reader.readCounted(), payload: try reader.readCounted(), isSharded: isSharded)
         }
     }

@@ -75,7 +75,7 @@ package final class PubSubExchange {
             let peer = Peer(id, limits)
             peers.append(peer)
             if directlyConnectedNodes.contains(id) { peer.route.directConnectionChanged(to: true) }
-            let counts: [TopicSubscriberCount] = localSubscriberCounts
+            let counts = localSubscriberCounts
             if !counts.isEmpty { peer.outbound.append(allSubscriberCounts: counts, at: now) }
             sendBatches(to: peer)
         }
@@ -137,7 +137,7 @@ package final class PubSubExchange {
 
     private func sendPendingUpdates() {
         isSendToPeersScheduled = false
-        let counts: [TopicSubscriberCount] = gateway.shared.clients.withLock { $0.subscriptions.takeChangedSubscriberCounts() }
+        let counts = gateway.shared.clients.withLock { $0.subscriptions.takeChangedSubscriberCounts() }
         guard !peers.isEmpty, !counts.isEmpty || !pendingPublications.isEmpty else { return pendingPublications.removeAll() }
         for batch in PubSubBatch.makeBatches(subscriberCounts: counts, publications: exchange(&pendingPublications, with: [])) {
             let entry = OutboundBatches.EncodedBatch(batch, at: now)
@@ -155,7 +155,7 @@ package final class PubSubExchange {
     }
 
     private func sendBatches(to peer: Peer) {
-        let now: NIODeadline = self.now
+        let now = self.now
         while peer.route.isReachable, let body = peer.outbound.takeNextToSend(at: now) {
             send(body, to: peer, through: peer.route.relayNode)
             if peer.outbound.shouldRequestAcknowledgement { sendDeliveryProbe(peer) }
@@ -200,7 +200,7 @@ package final class PubSubExchange {
                 break
             }
             adjustRemoteSubscriberCounts(peer.inbound.acceptNextBatch(batch))
-            let publishedAt: NIODeadline? = ageMilliseconds == 0 ? nil : instant(millisecondsAgo: ageMilliseconds)
+            let publishedAt = ageMilliseconds == 0 ? nil : instant(millisecondsAgo: ageMilliseconds)
             gateway.withClientDirectory { for publication in batch.publications { _ = $0.publish(publication, at: publishedAt) } }
         case .droppedBatches(let gap):
             let losses: [(Topic?, NIODeadline)] = peer.inbound.skipDroppedBatches(gap).map {
@@ -229,7 +229,7 @@ package final class PubSubExchange {
     }
 
     private func instant(millisecondsAgo milliseconds: UInt32) -> NIODeadline {
-        let uptime: UInt64 = now.uptimeNanoseconds
+        let uptime = now.uptimeNanoseconds
         return .uptimeNanoseconds(uptime - min(uptime, UInt64(milliseconds) * 1_000_000))
     }
 

@@ -127,8 +127,8 @@ extension PubSubPacket: ByteForm {
     }
 
     private static func decodeMessageLoss(_ reader: inout ByteReader) throws(CodingError) -> ChannelMessageLoss {
-        let hasChannel: Bool = try reader.readFlag("whether a loss names a channel")
-        let channel: Topic? = hasChannel ? try Topic(from: &reader) : nil
+        let hasChannel = try reader.readFlag("whether a loss names a channel")
+        let channel = hasChannel ? try Topic(from: &reader) : nil
         return ChannelMessageLoss(
             channel: channel, lastDroppedBatchNumber: try reader.read(), droppedBatchAgeMilliseconds: try reader.read())
     }
