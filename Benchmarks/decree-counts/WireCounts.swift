@@ -39,7 +39,7 @@ private func acceptEnvelope(_ entries: [Entry]) -> Envelope {
     func identity(_ number: UInt16) -> ReplicaIdentity {
         ReplicaIdentity(node: NodeID(rawValue: number), incarnation: Incarnation(rawValue: 100 + UInt64(number)), boot: Boot(rawValue: 1))
     }
-    let message = Accept(ballot: entries[0].ballot, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(1), entries: entries)
+    let message = Accept(ballot: entries[0].ballot, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: entries)
     return Envelope(from: identity(1), to: identity(2), configuration: 1, message: .accept(message))
 }
 

@@ -6,7 +6,7 @@ import Testing
 struct WanTests {
     @Test("What is sent arrives in its order, once its time has come")
     func relayDeliversBytesInOrderOnceDue() {
-        var line = RelayLine()
+        var line = RelayQueue()
         line.append([1], due: 10)
         line.append([2], due: 5)
         line.append([3], due: 20)
@@ -20,7 +20,7 @@ struct WanTests {
 
     @Test("What was not taken comes before what is behind it")
     func bytesPutBackAreDeliveredFirst() {
-        var line = RelayLine()
+        var line = RelayQueue()
         line.append([1, 2], due: 1)
         line.append([3], due: 2)
         #expect(line.take(by: 5)?.bytes == [1, 2])

@@ -51,7 +51,7 @@ private func parsedWrite(_ words: [Bytes], in database: Database = .first) -> (a
         ("RPUSH k a", "LPUSH k b", ""), ("DEL k", "XADD k 1-1 f v", ""), ("HSET k f v", "HPEXPIREAT k 9 FIELDS 1 f", ""),
     ])
     func crossShardEffectIsShownAsEquivalentCommands(before: String, change: String, text: String) throws {
-        let context = OperationContext(slot: 1, now: 0, valueBytesMax: 100, isSecondLevel: false, rules: .newest, answerBytesMax: .max)
+        let context = OperationContext(slot: 1, now: 0, valueBytesMax: 100, isBelowLevel3: false, rules: .newest, answerBytesMax: .max)
         let key = Bytes("k".utf8)
         var rows = MemoryRows()
         _ = try parsedWrite(wordsOf(before))?.apply(to: &rows, in: context)

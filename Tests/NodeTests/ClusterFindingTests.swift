@@ -93,7 +93,7 @@ import Testing
             return ClusterStatus.Answer(name: node, datacenter: "D", client: "h:1", document)
         }
         let cluster = ClusterStatus(cluster: "demo", nodes: answers)
-        #expect(cluster.nodesThatDateBackups.map(\.name) == ["dc3", "dc2"])
+        #expect(cluster.backupClockCandidates.map(\.name) == ["dc3", "dc2"])
         #expect(cluster.backupAgeSeconds == 500)
     }
 

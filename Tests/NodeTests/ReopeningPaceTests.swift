@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct ReopeningPaceTests {
     @Test func anOversizedBatchReopensAReplicaAgainOnlyAfterProgress() {
-        var pace = ReopeningPace()
+        var pace = ReopeningBackoff()
         let claims = [0, 0, 7, 7, 7, 9].map { pace.claimReopening(forBatchAfter: Slot($0)) }
         #expect(claims == [true, false, true, false, false, true])
     }

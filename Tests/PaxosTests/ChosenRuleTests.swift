@@ -9,7 +9,7 @@ import Testing
         let entries = ["a", "b"].map { Entry(ballot: ballot, stamp: Stamp(rawValue: 1), content: .command(Array($0.utf8))) }
         let fetch = Message.fetch(Fetch(from: Slot(1), through: Slot(2)))
         func accept(chosen: Slot) -> Message {
-            .accept(Accept(ballot: ballot, ballotFirst: Slot(1), chosenUpTo: chosen, first: Slot(1), entries: entries))
+            .accept(Accept(ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: chosen, first: Slot(1), entries: entries))
         }
         fixture.handle(accept(chosen: .none), from: n2, at: n1)
         try fixture.sync(n1)
@@ -32,7 +32,7 @@ import Testing
         }
         func heartbeat(_ fixture: inout Fixture) {
             let heartbeat = Heartbeat(
-                ballot: ballot, ballotFirst: Slot(8), chosenUpTo: Slot(7), sentAt: fixture.now, lease: .zero, lastAcknowledged: .none,
+                ballot: ballot, ballotFirstSlot: Slot(8), chosenUpTo: Slot(7), sentAt: fixture.now, lease: .zero, lastAcknowledged: .none,
                 answeredProbe: nil)
             fixture.handle(.heartbeat(heartbeat), from: n2, at: n1)
         }
@@ -57,7 +57,7 @@ import Testing
 
     @Test func aLeaderHoldsABoundedNumberOfBytes() throws {
         var settings = Settings()
-        settings.heldBytesMax = 4000
+        settings.leaderLogBytesMax = 4000
         settings.retainedBytesMax = 0
         var fixture = try Fixture(settings: settings)
         try fixture.elect(n1)
@@ -77,7 +77,7 @@ import Testing
             Entry(ballot: ballot, stamp: Stamp(rawValue: 1), content: .command([UInt8(slot)]))
         }
         func accept(_ slot: UInt64) -> Message {
-            .accept(Accept(ballot: ballot, ballotFirst: Slot(8), chosenUpTo: .none, first: Slot(slot), entries: [entry(slot)]))
+            .accept(Accept(ballot: ballot, ballotFirstSlot: Slot(8), chosenUpTo: .none, first: Slot(slot), entries: [entry(slot)]))
         }
         fixture.handle(accept(8), from: n2, at: n1)
         fixture.handle(accept(9), from: n2, at: n1)
@@ -91,23 +91,23 @@ import Testing
     /// The leader continues with the other replicas, and its entries pile up here during a slow fetch.
     @Test func aReplicaThatLacksChosenSlotsHoldsABoundedNumberOfBytes() throws {
         var settings = Settings()
-        settings.heldBytesMax = 1000
+        settings.leaderLogBytesMax = 1000
         var fixture = try Fixture(settings: settings)
         let ballot = Ballot(round: 1, node: n2)
         func accept(_ slot: UInt64) -> Message {
             let entry = Entry(ballot: ballot, stamp: Stamp(rawValue: 1), content: .command(Array(repeating: 1, count: 1000)))
-            return .accept(Accept(ballot: ballot, ballotFirst: Slot(8), chosenUpTo: Slot(slot - 1), first: Slot(slot), entries: [entry]))
+            return .accept(Accept(ballot: ballot, ballotFirstSlot: Slot(8), chosenUpTo: Slot(slot - 1), first: Slot(slot), entries: [entry]))
         }
         for slot in 8...20 { fixture.handle(accept(UInt64(slot)), from: n2, at: n1) }
-        #expect(fixture[n1].load.logBytes <= 4 * settings.heldBytesMax + 1032)
+        #expect(fixture[n1].load.logBytes <= 4 * settings.leaderLogBytesMax + 1032)
         let last = fixture[n1].lastSlot
         fixture.handle(accept(last.rawValue), from: n2, at: n1)
         #expect(fixture[n1].lastSlot == last, "what it holds already comes again")
     }
 
-    @Test(arguments: [3000, Int.max]) func aFollowerWhoseTableLagsHoldsABoundedNumberOfBytes(laggingBytesMax: Int) throws {
+    @Test(arguments: [3000, Int.max]) func aFollowerWhoseTableLagsHoldsABoundedNumberOfBytes(followerLogBytesMax: Int) throws {
         var settings = Settings()
-        settings.laggingBytesMax = laggingBytesMax
+        settings.followerLogBytesMax = followerLogBytesMax
         var fixture = try Fixture(settings: settings)
         try fixture.elect(n1)
         fixture.stuck = [n3]
@@ -115,7 +115,7 @@ import Testing
             fixture.propose([String(repeating: "a", count: 1000)], at: n1)
             try fixture.settle()
         }
-        #expect((fixture[n3].load.logBytes < 5000) == (laggingBytesMax == 3000))
+        #expect((fixture[n3].load.logBytes < 5000) == (followerLogBytesMax == 3000))
     }
 
     /// As long as other acknowledgements are missing, nothing waits for the leader's own write.
@@ -152,7 +152,7 @@ import Testing
         let (old, new) = (Ballot(round: 1, node: n2), Ballot(round: 2, node: n3))
         func accept(_ slot: UInt64) -> Message {
             let entry = Entry(ballot: old, stamp: Stamp(rawValue: 1), content: .command([UInt8(slot)]))
-            return .accept(Accept(ballot: old, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(slot), entries: [entry]))
+            return .accept(Accept(ballot: old, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(slot), entries: [entry]))
         }
         fixture.handle(accept(1), from: n2, at: n1)
         fixture.pass(fixture.settings.electionTimeout)
@@ -171,7 +171,7 @@ import Testing
             let ballot = Ballot(round: node == newest ? 2 : 1, node: n3)
             let entry = Entry(ballot: ballot, stamp: Stamp(rawValue: 1), content: .command([UInt8(ballot.round)]))
             fixture.handle(
-                .accept(Accept(ballot: ballot, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry])), from: n3,
+                .accept(Accept(ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry])), from: n3,
                 at: node)
         }
         try fixture.settle { _ in true }

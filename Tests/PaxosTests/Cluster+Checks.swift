@@ -114,7 +114,7 @@ extension Cluster {
             try check(ledger.membership.stage == message.stage, "\(node) says \(message.stage) before that is durable")
         case .accept(let message):
             try check(ledger.promise >= message.ballot, "\(node) proposes under \(message.ballot), which is not durable")
-            firstSlots[message.ballot] = message.ballotFirst
+            firstSlots[message.ballot] = message.ballotFirstSlot
         case .chosenEntries(let message):
             for (offset, entry) in message.entries.enumerated() {
                 try checks.applied(SlottedEntry(slot: message.first.advanced(by: offset), entry: entry), by: node)

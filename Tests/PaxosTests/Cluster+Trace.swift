@@ -21,7 +21,7 @@ extension Cluster {
         case .readsChanged(let reads): "is told to read by \(reads)"
         case .pauseNoticed: "notices a pause"
         case .confirmationWanted: "is asked to confirm"
-        case .longCommandComes: "expects a long command"
+        case .longCommandAnnounced: "expects a long command"
         case .wakeWanted: "is woken"
         case .handoverWanted: "is asked to hand over"
         }

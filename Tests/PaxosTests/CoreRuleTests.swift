@@ -42,7 +42,7 @@ extension Message {
     @Test func acknowledgementIsCumulativeAndReportsGaps() throws {
         var fixture = try Fixture()
         func accept(_ slot: UInt64) -> Message {
-            .accept(Accept(ballot: old, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(slot), entries: [entry(old, "\(slot)")]))
+            .accept(Accept(ballot: old, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(slot), entries: [entry(old, "\(slot)")]))
         }
         fixture.handle(accept(1), from: n2, at: n1)
         try fixture.sync(n1)
@@ -65,7 +65,7 @@ extension Message {
         fixture.stuck = [n1]
         let entries = (1...3).map { entry(old, "\($0)") }
         fixture.handle(
-            .accept(Accept(ballot: old, ballotFirst: Slot(1), chosenUpTo: Slot(3), first: Slot(1), entries: entries)), from: n2, at: n1)
+            .accept(Accept(ballot: old, ballotFirstSlot: Slot(1), chosenUpTo: Slot(3), first: Slot(1), entries: entries)), from: n2, at: n1)
         #expect(!fixture[n1].hasApplyBacklog)
         try fixture.sync(n1)
         #expect(fixture[n1].hasApplyBacklog)
@@ -83,7 +83,7 @@ extension Message {
         let chosen = (1...4).map { entry(old, "\($0)") }
         func accept(_ slot: UInt64) -> Message {
             .accept(
-                Accept(ballot: new, ballotFirst: Slot(5), chosenUpTo: Slot(4), first: Slot(slot), entries: [entry(new, "\(slot)")]))
+                Accept(ballot: new, ballotFirstSlot: Slot(5), chosenUpTo: Slot(4), first: Slot(slot), entries: [entry(new, "\(slot)")]))
         }
         fixture.handle(accept(5), from: n3, at: n1)
         fixture.handle(.chosenEntries(ChosenEntries(first: Slot(1), entries: chosen, chosenUpTo: Slot(4))), from: n3, at: n1)
@@ -138,13 +138,13 @@ extension Message {
     @Test func aChosenIndexCoversOnlyWhatWasAcceptedAtItsBallot() throws {
         var fixture = try Fixture()
         fixture.handle(
-            .accept(Accept(ballot: old, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry(old, "not chosen")])),
+            .accept(Accept(ballot: old, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry(old, "not chosen")])),
             from: n2, at: n1)
         try fixture.sync(n1)
         fixture.mail = []
         // The new leader knows that slot 1 is chosen, with another value.
         fixture.handle(
-            .accept(Accept(ballot: new, ballotFirst: Slot(2), chosenUpTo: Slot(1), first: Slot(2), entries: [entry(new, "b")])),
+            .accept(Accept(ballot: new, ballotFirstSlot: Slot(2), chosenUpTo: Slot(1), first: Slot(2), entries: [entry(new, "b")])),
             from: n3, at: n1)
         fixture.handle(heartbeat(new, first: 2, chosen: 2, at: fixture.now), from: n3, at: n1)
         #expect(fixture[n1].chosenUpTo == .none)
@@ -159,7 +159,7 @@ extension Message {
     @Test func nothingIsAcceptedBelowThePromiseWhenAFetchClosesTheGap() throws {
         var fixture = try Fixture()
         fixture.handle(
-            .accept(Accept(ballot: old, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(2), entries: [entry(old, "early")])),
+            .accept(Accept(ballot: old, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(2), entries: [entry(old, "early")])),
             from: n2, at: n1)
         try fixture.sync(n1)
         fixture.pass(fixture.settings.electionTimeout)
@@ -180,7 +180,7 @@ extension Message {
             fixture.handle(
                 .accept(
                     Accept(
-                        ballot: Ballot(round: 1, node: n3), ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(1),
+                        ballot: Ballot(round: 1, node: n3), ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1),
                         entries: ["a", "b", "c"].map { entry(Ballot(round: 1, node: n3), $0) })), from: n3, at: node)
             try fixture.sync(node)
         }
@@ -203,7 +203,7 @@ extension Message {
         fixture.handle(
             .accept(
                 Accept(
-                    ballot: old, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(1), entries: (1...6).map { entry(old, "\($0)") })),
+                    ballot: old, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: (1...6).map { entry(old, "\($0)") })),
             from: n2, at: n1)
         try fixture.sync(n1)
         fixture.pass(settings.electionTimeout)
@@ -258,9 +258,9 @@ extension Message {
         // Slot 2 has a stamp from a slow clock. Slot 1 later gets one from a fast clock.
         let both = [entry(old, "a", stamp: 100), entry(old, "b", stamp: 100)]
         fixture.handle(
-            .accept(Accept(ballot: old, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(1), entries: both)), from: n2, at: n1)
+            .accept(Accept(ballot: old, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: both)), from: n2, at: n1)
         fixture.handle(
-            .accept(Accept(ballot: new, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry(new, "c", stamp: 900)])),
+            .accept(Accept(ballot: new, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry(new, "c", stamp: 900)])),
             from: n3, at: n1)
         try fixture.settle { _ in true }
         try fixture.elect(n1)
@@ -271,7 +271,7 @@ extension Message {
     private func heartbeat(_ ballot: Ballot, first: UInt64, chosen: UInt64, at now: Instant, told: Acknowledgement = .none) -> Message {
         .heartbeat(
             Heartbeat(
-                ballot: ballot, ballotFirst: Slot(first), chosenUpTo: Slot(chosen), sentAt: now, lease: Settings().lease,
+                ballot: ballot, ballotFirstSlot: Slot(first), chosenUpTo: Slot(chosen), sentAt: now, lease: Settings().lease,
                 lastAcknowledged: told, answeredProbe: nil))
     }
 }

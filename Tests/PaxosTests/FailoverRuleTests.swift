@@ -52,7 +52,7 @@ struct FailoverRuleTests {
         fixture.pass(.milliseconds(100))
         fixture.tick(n1)
         fixture.step(n1, .confirmationWanted)
-        fixture.step(n1, .longCommandComes(byteCount: 1))
+        fixture.step(n1, .longCommandAnnounced(byteCount: 1))
         #expect(askedLease(fixture) == Self.short)
     }
 

@@ -72,7 +72,7 @@ struct Fixture {
             state: ledger.state(node: node, appliedUpTo: table), appliedUpTo: table, rolledUpTo: rolledUpTo,
             firstMembers: placed ?? members,
             otherNodes: placed.map { placed in members.filter { !placed.contains($0) } } ?? [],
-            preferredLeader: nil, settings: settings, ticket: leases[node]?.ticket(9), aloneSince: now - aloneFor, at: now)
+            preferredLeader: nil, settings: settings, ticket: leases[node]?.ticket(9), earlierProcessesEndedBy: now - aloneFor, at: now)
     }
 
     func index(_ node: NodeID) -> Int { Int(node.rawValue) - 1 }

@@ -209,7 +209,7 @@ import Testing
         fixture.handle(
             .accept(
                 Accept(
-                    ballot: ballot, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(1),
+                    ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1),
                     entries: [Entry(ballot: ballot, stamp: .zero, content: .configuration(change))])), from: n3, at: n1)
         try fixture.settle { _ in true }
         // n1 and n2 elect the leader. They elect it again once the configuration is chosen, so that every later slot has had a phase 1

@@ -26,7 +26,7 @@ import Testing
 
     @Test(arguments: [false, true]) func followersWaitForALeaderThatHasAnnouncedALongCommand(isAnnounced: Bool) throws {
         var fixture = try Fixture(leader: n1)
-        fixture.step(n1, .longCommandComes(byteCount: isAnnounced ? 64 << 20 : 100))
+        fixture.step(n1, .longCommandAnnounced(byteCount: isAnnounced ? 64 << 20 : 100))
         try fixture.settle()
         fixture.pass(fixture.settings.electionTimeout * 4)
         #expect(!fixture[n1].leaseHolds(at: fixture.now), "it relies on no longer lease")

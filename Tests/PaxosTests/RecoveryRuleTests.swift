@@ -129,7 +129,7 @@ import Testing
         fixture.handle(.introduction(Introduction(stage: .bootstrapped, members: fixture.genesis, wantsAnswer: false)), from: n2, at: n1)
         try fixture.sync(n1)
         #expect(fixture[n1].stage == .notMember)
-        #expect(fixture.notices.last == .isNotMember(.knowsNothing(ofGroupOf: n2)))
+        #expect(fixture.notices.last == .isNotMember(.ledgerLacksGroup(ofGroupOf: n2)))
     }
 
     @Test func replicaKnownByAnotherIncarnationBecomesANonMember() throws {
@@ -139,6 +139,6 @@ import Testing
         fixture.handle(.introduction(Introduction(stage: .ready, members: members, wantsAnswer: false)), from: n2, at: n1)
         try fixture.sync(n1)
         #expect(fixture[n1].stage == .notMember)
-        #expect(fixture.notices.last == .isNotMember(.knownOtherwise(by: n2)))
+        #expect(fixture.notices.last == .isNotMember(.otherIncarnationKnown(by: n2)))
     }
 }

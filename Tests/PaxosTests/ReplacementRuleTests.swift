@@ -6,7 +6,7 @@ import Testing
     private func makeBench(alpha: Int = 16, fillsWindow: Bool = true) throws -> Fixture {
         var settings = Settings()
         settings.alpha = alpha
-        if !fillsWindow { settings.fillingEntriesMax = 0 }
+        if !fillsWindow { settings.openNoOperationsMax = 0 }
         var fixture = try Fixture(settings: settings)
         try fixture.lose(n3, underLeader: n1)
         return fixture
@@ -129,7 +129,7 @@ import Testing
         fixture.step(n1, .replacementWanted(n3))
         #expect(
             answers(fixture) == [
-                .refused(.doesNotLead), .refused(.isNoMember), .refused(.isNoMember), .refused(.hasNoNewcomer),
+                .refused(.doesNotLead), .refused(.isNotOtherMember), .refused(.isNotOtherMember), .refused(.hasNoNewcomer),
                 .proposed(Incarnation(rawValue: 999)), .refused(.changeInFlight),
             ])
     }

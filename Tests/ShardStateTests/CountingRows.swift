@@ -11,7 +11,7 @@ final class CountingRows: ReadableRows {
 
     var time: UInt64 { base.time }
     var count: UInt64 { base.count }
-    var others: OtherDatabases { base.others }
+    var others: OtherDatabaseKeyCounts { base.others }
     var largestID: UInt64 { base.largestID }
     var nextCollection: UInt64 { base.nextCollection }
     func value(of key: [UInt8]) throws -> [UInt8]? { try base.value(of: key) }

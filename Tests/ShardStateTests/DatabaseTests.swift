@@ -23,16 +23,16 @@ private let last = Database(15) ?? .first
     }
 
     @Test func databaseSizesRoundTripThroughText() throws {
-        var sizes = OtherDatabases()
-        #expect(sizes.description == "" && OtherDatabases("") == sizes)
+        var sizes = OtherDatabaseKeyCounts()
+        #expect(sizes.description == "" && OtherDatabaseKeyCounts("") == sizes)
         for _ in 0..<3 { sizes.add(1, of: last.stored(bytes("a"))) }
         sizes.add(1, of: second.stored(bytes("a")))
         sizes.add(1, of: bytes("a"))
-        #expect(sizes.description == "1:1 15:3" && OtherDatabases("1:1 15:3") == sizes && sizes.total == 4)
-        for text in ["x", "1", "0:3", "16:1", "1:x", "1:2:3"] { #expect(OtherDatabases(text) == nil, "\(text)") }
+        #expect(sizes.description == "1:1 15:3" && OtherDatabaseKeyCounts("1:1 15:3") == sizes && sizes.total == 4)
+        for text in ["x", "1", "0:3", "16:1", "1:x", "1:2:3"] { #expect(OtherDatabaseKeyCounts(text) == nil, "\(text)") }
         sizes.add(-3, of: last.stored([]))
         sizes.add(-1, of: second.stored([]))
-        #expect(sizes == OtherDatabases())
+        #expect(sizes == OtherDatabaseKeyCounts())
     }
 
     /// Each database is compared with a shard that has nothing else.

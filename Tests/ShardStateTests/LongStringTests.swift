@@ -72,7 +72,7 @@ struct LongStringTests {
     @Test(arguments: ["SETBIT k 5 1", "APPEND k x", "SETRANGE k 9 x", "EXPIRE k 9"], [false, true])
     func onlyEarlierLevelsChargeForTheWholeString(line: String, isEarlier: Bool) throws {
         var base = MemoryRows()
-        try base.put(bytes("k"), Bytes(repeating: 0, count: 100 * Work.bytesOfUnit), slot: 1)
+        try base.put(bytes("k"), Bytes(repeating: 0, count: 100 * Work.bytesPerUnit), slot: 1)
         let limit = WorkLimit(1000, countsWholeStrings: isEarlier)
         var rows = StagedRows(over: base, limit: limit)
         _ = try Interpreter().perform(try #require(Command.mutation(.request(line)).write), slot: 2, on: &rows)

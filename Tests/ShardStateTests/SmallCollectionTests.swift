@@ -8,7 +8,7 @@ import Testing
 /// The order of small collections, and the pages of scans.
 @Suite final class SmallCollectionTests {
     private var table: ReferenceTable
-    private var isFourthLevel = true
+    private var isAtLeastLevel4 = true
     private var time: UInt64 = 1_000
     private let names = (0..<20).map { "n\($0 * 7 % 20)" }
 
@@ -19,7 +19,7 @@ import Testing
         let command = SessionCommand(
             session: Shard.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: time, answerBytesMax: 1 << 20,
             workMax: .max,
-            rules: isFourthLevel ? .fourth : .third)
+            rules: isAtLeastLevel4 ? .fourth : .third)
         return try table.apply(bytes: command.bytes, slot: slot, stamp: 1_000)
     }
 
@@ -107,7 +107,7 @@ import Testing
     }
 
     @Test func entriesBelowLevelFourKeepHashOrder() throws {
-        isFourthLevel = false
+        isAtLeastLevel4 = false
         let numbers = (0..<9).map { "\($0)" }
         func logged(_ line: String) throws -> [String] {
             Self.words(try apply(.transaction(Transaction(conditions: [], commands: [.query(.request(line))]))))
@@ -117,7 +117,7 @@ import Testing
         #expect(try [row("h").order, row("s").order] == [nil, nil])
         #expect(try logged("SMEMBERS s") == byHash(numbers))
         #expect(try logged("HSCAN h 0").last == "more")
-        isFourthLevel = true
+        isAtLeastLevel4 = true
         try set(["new"])
         #expect(try logged("SMEMBERS s") == numbers)
         #expect(try logged("HSCAN h 0 NOVALUES") == byHash(names + ["new"]))
@@ -126,7 +126,7 @@ import Testing
     @Test(arguments: [false, true]) func shardKeepsACoordinatorsElementOrderOnlyFromLevelFour(takesOrder: Bool) throws {
         try set(names)
         let writes = try PutRow.all(for: bytes("h"), in: StagedRows(over: table.rows), formerID: nil, events: [])
-        isFourthLevel = takesOrder
+        isAtLeastLevel4 = takesOrder
         for write in writes { try apply(.write(write)) }
         #expect(try read("HKEYS h") == (takesOrder ? names : byHash(names)))
     }
@@ -158,7 +158,7 @@ import Testing
     }
 
     @Test func aScanDoesNotReadLongValuesTwice() throws {
-        try run("HSET h", names.flatMap { [$0, String(repeating: "x", count: 10 * Work.bytesOfUnit)] })
+        try run("HSET h", names.flatMap { [$0, String(repeating: "x", count: 10 * Work.bytesPerUnit)] })
         let limit = WorkLimit(1000)
         _ = try table.machine.answer(.request("HSCAN h 0 COUNT 1"), from: StagedRows(over: table.rows, limit: limit), at: time)
         #expect(1000 - limit.workLeft < 15 * names.count, "each reading of a field costs 11")

@@ -4,7 +4,7 @@ import DecreeRows
 protocol StringRows: Rows {}
 
 extension StringRows {
-    var others: OtherDatabases { OtherDatabases() }
+    var others: OtherDatabaseKeyCounts { OtherDatabaseKeyCounts() }
     mutating func forgetTime() {}
     mutating func hide(_ flushed: FlushedRows) {}
     mutating func reserveCollection() -> UInt64 { nextCollection }

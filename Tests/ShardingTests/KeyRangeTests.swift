@@ -41,9 +41,9 @@ import Testing
     }
 
     @Test(arguments: [
-        ("", KeyRange.Problem.noRange("")),
-        ("a", .noRange("a")),
-        ("..", .noRange("..")),
+        ("", KeyRange.Problem.notARange("")),
+        ("a", .notARange("a")),
+        ("..", .notARange("..")),
         ("a*b*", .starInside("a*b*")),
         ("a*..b", .starInside("a*..b")),
         ("a...b", .ambiguous("a...b")),

@@ -202,7 +202,7 @@ import Testing
     }
 
     @Test(arguments: [(0, 1), (3, 4), (1000, 600)]) func releaseOfFreeMemoryWaitsForALullOfLimitedLength(busySeconds: Int, waitedSeconds: Int) {
-        var lull: Lull? = Lull(cpuTime: .zero)
+        var lull: IdleWait? = IdleWait(cpuTime: .zero)
         var seconds = 0
         while let waiting = lull {
             seconds += 1

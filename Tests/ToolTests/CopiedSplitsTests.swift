@@ -10,9 +10,9 @@ import Testing
         let received = KeyTransfer(.first, keys: keys, attempt: 7, stage: .handedOver)
         let given = KeyTransfer(.split(to: high.rawValue), keys: keys, attempt: 7, stage: .finished)
         var files = [middle: KeyTransfers([received, given]), high: KeyTransfers([received])]
-        #expect(CopiedSplits(files).fitTogether)
+        #expect(CopiedSplits(files).areConsistent)
         files[ShardID(name: "copied before its split")] = KeyTransfers()
-        #expect(!CopiedSplits(files).fitTogether)
+        #expect(!CopiedSplits(files).areConsistent)
     }
 
     @Test(arguments: [false, true], [false, true]) func copiesFitOnlyIfBothOrNeitherSawMoveViaRemovedShard(hasLeft: Bool, hasArrived: Bool) {
@@ -22,7 +22,7 @@ import Testing
         if hasLeft { low.append(KeyTransfer(.split(to: removed), keys: keys, attempt: 9, stage: .finished)) }
         if hasArrived { high.append(KeyTransfer(.mergeFrom(removed), keys: keys, attempt: 4, stage: .handedOver)) }
         let files = [ShardID(name: "low"): KeyTransfers(low), ShardID(name: "high"): KeyTransfers(high)]
-        #expect(CopiedSplits(files).fitTogether == (hasLeft == hasArrived))
+        #expect(CopiedSplits(files).areConsistent == (hasLeft == hasArrived))
     }
 
     @Test func copiesFitWhenKeysPassedThroughRemovedShard() {
@@ -36,9 +36,9 @@ import Testing
             KeyTransfer(.mergeFrom(removed), keys: keys, attempt: 4, stage: .handedOver),
         ])
         var files = [ShardID(name: "middle"): middle, ShardID(name: "high"): high]
-        #expect(CopiedSplits(files).fitTogether)
+        #expect(CopiedSplits(files).areConsistent)
         files[ShardID(name: "copied before its split")] = KeyTransfers()
-        #expect(!CopiedSplits(files).fitTogether)
+        #expect(!CopiedSplits(files).areConsistent)
     }
 
     @Test(
@@ -51,7 +51,7 @@ import Testing
         let (high, keys) = (ShardID(name: "high"), KeyBounds(lower: [109], upper: nil))
         let outgoing = source.map { [KeyTransfer(.split(to: high.rawValue), keys: keys, attempt: 7, stage: $0)] } ?? []
         let incoming = receiver.map { [KeyTransfer(.first, keys: keys, attempt: 7, stage: $0)] } ?? []
-        #expect(CopiedSplits([ShardID(name: "low"): KeyTransfers(outgoing), high: KeyTransfers(incoming)]).fitTogether == fits)
+        #expect(CopiedSplits([ShardID(name: "low"): KeyTransfers(outgoing), high: KeyTransfers(incoming)]).areConsistent == fits)
     }
 
     @Test(
@@ -63,6 +63,6 @@ import Testing
         let (low, high, keys) = (ShardID(name: "low"), ShardID(name: "high"), KeyBounds(lower: [], upper: [109]))
         let outgoing = source.map { [KeyTransfer(.mergeInto(high.rawValue), keys: keys, attempt: 7, stage: $0)] } ?? []
         let incoming = receiver.map { [KeyTransfer(.mergeFrom(low.rawValue), keys: keys, attempt: 7, stage: $0)] } ?? []
-        #expect(CopiedSplits([low: KeyTransfers(outgoing), high: KeyTransfers(incoming)]).fitTogether == fits)
+        #expect(CopiedSplits([low: KeyTransfers(outgoing), high: KeyTransfers(incoming)]).areConsistent == fits)
     }
 }

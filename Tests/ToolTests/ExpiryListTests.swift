@@ -32,13 +32,13 @@ final class ExpiryListTests {
         #expect(expire(a, at: minute, in: list) && !expire(b, at: hour, in: list))
         #expect(list.heldKeys == [a] && list.dueKeys(at: 0).isEmpty)
         let now = hour - 4 * minute
-        #expect(Set(list.dueKeys(at: now)) == [a, b] && !list.hasLapsed(at: now) && list.hasLapsed(at: hour))
+        #expect(Set(list.dueKeys(at: now)) == [a, b] && !list.mayHaveExpiredKeys(at: now) && list.mayHaveExpiredKeys(at: hour))
         #expect(list.hold(a, expiringAt: -2, at: now) == nil)
         #expect(list.hold(b, expiringAt: hour, at: now) == band.lowerBound + hour)
         list.review(a, expiringAt: -2, at: now)
         list.review(b, expiringAt: band.lowerBound + hour, at: now)
         list.endReview()
-        #expect(list.heldKeys == [b] && !list.hasLapsed(at: hour))
+        #expect(list.heldKeys == [b] && !list.mayHaveExpiredKeys(at: hour))
     }
 
     @Test func renameAndCopyCarryOverExpiryTracking() throws {
@@ -65,7 +65,7 @@ final class ExpiryListTests {
         try list.save()
         try Data(contentsOf: URL(fileURLWithPath: path)).dropLast(3).write(to: URL(fileURLWithPath: path))
         let second = try open(isNew: false)
-        #expect(second.heldKeys == [a] && second.hasLapsed(at: hour))
+        #expect(second.heldKeys == [a] && second.mayHaveExpiredKeys(at: hour))
         expire(c, at: minute, in: second)
         try second.save()
         #expect(Set(try open(isNew: false).heldKeys) == [a, c])

@@ -15,10 +15,10 @@ import Testing
     }
 
     private func applied(_ next: ParsedFile, to running: ParsedFile) throws -> ParsedFile {
-        let result = try FileMemory.add(of: running.cluster, to: next, name: "file")
+        let result = try RememberedRows.add(of: running.cluster, to: next, name: "file")
         #expect(running.cluster.blocker(to: result.cluster) == nil)
         #expect(result.text.contains("# ours"))
-        for again in [next, result] { #expect(try FileMemory.add(of: result.cluster, to: again, name: "file").rows == result.rows) }
+        for again in [next, result] { #expect(try RememberedRows.add(of: result.cluster, to: again, name: "file").rows == result.rows) }
         return result
     }
 
@@ -92,7 +92,7 @@ import Testing
         #expect(next.cluster.history.originalRanges.map(\.text) == running.cluster.history.originalRanges.map(\.text))
         #expect(next.cluster.history.identifyingShard == running.cluster.history.identifyingShard)
         for shards in [twenty, [#"  first: { keys: "..c" }"#] + twenty, [#"  other: { keys: "..b" }"#] + twenty] {
-            #expect(next.cluster.blocker(to: try FileMemory.add(of: next.cluster, to: try file(shards), name: "file").cluster) != nil)
+            #expect(next.cluster.blocker(to: try RememberedRows.add(of: next.cluster, to: try file(shards), name: "file").cluster) != nil)
         }
         _ = try applied(try file([#"  first: { keys: "..a" }"#, #"  second: { keys: "a*", from: first }"#] + twenty), to: next)
     }

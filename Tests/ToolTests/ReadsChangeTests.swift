@@ -40,8 +40,8 @@ import Testing
 
     private func change(_ from: ParsedFile, _ to: ParsedFile) -> ReadsChange { ReadsChange(from: from.cluster, to: to.cluster) }
 
-    private func check(_ from: ParsedFile, _ to: ParsedFile, isOfFile: Bool = false) -> ReleaseCheck {
-        ReleaseCheck(from: from.cluster, rows: from.rows, isOfFile: isOfFile, to: to)
+    private func check(_ from: ParsedFile, _ to: ParsedFile, isFromNodeFile: Bool = false) -> ReleaseCheck {
+        ReleaseCheck(from: from.cluster, rows: from.rows, isFromNodeFile: isFromNodeFile, to: to)
     }
 
     @Test(arguments: [
@@ -105,7 +105,7 @@ import Testing
         #expect(check(off, on).blocker(status(off, down: "dc3")) == nil)
         #expect(check(off, on).blocker(status(off, level: 3, down: "dc3"))?.contains("dc3 does not answer") == true)
         #expect(check(off, on).blocker(status(off, down: "dc4")) != nil)
-        #expect(check(on, on, isOfFile: true).blocker(status(on, down: "dc4")) != nil)
+        #expect(check(on, on, isFromNodeFile: true).blocker(status(on, down: "dc4")) != nil)
         #expect(check(on, on).blocker(status(on, down: "dc4")) == nil)
     }
 

@@ -59,15 +59,15 @@ import Testing
 
     @Test func replacementWaitsWhileLeadersConfigurationIsPending() throws {
         let leader = node("dc1", shard(role: "leader", incarnation: "1", member: member("new", isVoter: true), isPending: true))
-        #expect(try step([leader, node("dc2", shard(role: "follower", incarnation: "new"))]) == .comesIntoForce)
+        #expect(try step([leader, node("dc2", shard(role: "follower", incarnation: "new"))]) == .awaitsConfiguration)
     }
 
     @Test func replacementWaitsUntilMembersHaveStoredConfiguration() throws {
         let leader = node("dc1", shard(role: "leader", incarnation: "1", member: member("new", isVoter: true)))
         let late = shard(role: "follower", incarnation: "new", isPending: true)
-        #expect(try step([leader, node("dc2", late)]) == .comesIntoForce)
+        #expect(try step([leader, node("dc2", late)]) == .awaitsConfiguration)
         let unsynced = shard(role: "follower", incarnation: "new").replacing(#""boot""#, with: #""isConfigurationStored": false, "boot""#)
-        #expect(try step([leader, node("dc2", unsynced)]) == .comesIntoForce)
+        #expect(try step([leader, node("dc2", unsynced)]) == .awaitsConfiguration)
         #expect(try step([leader]) == .noReport)
     }
 

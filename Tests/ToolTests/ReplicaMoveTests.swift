@@ -137,17 +137,17 @@ import Testing
 
     @Test func restoredShardCannotMoveBeforeBootstrap() throws {
         let (running, restored) = (try cluster("nodes: [a, b, c]"), Replica(role: "unborn", chosen: 9))
-        let moved = FirstMembers(from: running, to: try cluster("nodes: [a, b, d]"))
+        let moved = BootstrapGate(from: running, to: try cluster("nodes: [a, b, d]"))
         #expect(try moved.delay(status(["a": restored, "b": restored, "d": Replica()]))?.hasPrefix("s can't move") == true)
         #expect(try moved.delay(status(["d": Replica()])) != nil)
         #expect(try moved.delay(status(["a": restored, "b": follower])) == nil)
-        #expect(try FirstMembers(from: running, to: running).delay(status(["a": restored])) == nil)
+        #expect(try BootstrapGate(from: running, to: running).delay(status(["a": restored])) == nil)
     }
 
     /// Its first members would wait forever for that node to give up its replica.
     @Test func newShardCannotMoveOffExistingReplicaBeforeBootstrap() throws {
         let added = "\nadded: [s]"
-        let moved = FirstMembers(from: try cluster("nodes: [a, b, c]", added), to: try cluster("nodes: [a, b, d]", added))
+        let moved = BootstrapGate(from: try cluster("nodes: [a, b, c]", added), to: try cluster("nodes: [a, b, d]", added))
         let unborn = Replica(role: "unborn")
         #expect(try moved.delay(status(["a": unborn, "c": unborn])) != nil)
         #expect(try moved.delay(status(["a": unborn, "b": unborn])) == nil)

@@ -48,14 +48,14 @@ import Testing
     func findingReportsFreeSpaceNeededForSnapshot(fetching: String, verb: String) throws {
         let fields = #""boot": 1, \#(fetching) "snapshotLacks": { "bytes": 5242880, "inodes": 0 }"#
         let status = status(of: "dc1", peer: "dc2", role: "follower", applied: 1).replacing(#""boot": 1"#, with: fields)
-        let findings = ClusterDiagnosis(try cluster([answer(1, #""status": \#(status)"#)])).findingsBesideTable
+        let findings = ClusterDiagnosis(try cluster([answer(1, #""status": \#(status)"#)])).findingsForStatusCommand
         #expect(findings.map(\.text).contains("dc1 needs 5 MiB more room on its disk to \(verb) a snapshot of shard1."))
     }
 
     @Test(arguments: [(89, false), (90, true)]) func nodeNearClientLimitIsReported(count: Int, isNamed: Bool) throws {
         let status = status(of: "dc1", peer: "dc2", role: "leader", applied: 1)
             .replacing(/"clients": \d+/, with: #""clients": \#(count), "clientsMax": 100"#)
-        let findings = ClusterDiagnosis(try cluster([answer(1, #""status": \#(status)"#)])).findingsBesideTable
+        let findings = ClusterDiagnosis(try cluster([answer(1, #""status": \#(status)"#)])).findingsForStatusCommand
         #expect(findings.contains { $0.text.hasSuffix("has \(count) of the 100 clients that it takes.") } == isNamed)
     }
 

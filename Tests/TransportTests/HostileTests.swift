@@ -71,7 +71,7 @@ import Testing
         try await eventually("the peer is missed") { try await node.status(of: id(2)).ways.isEmpty }
         try await node.on { transport in
             transport.clusterIdentity = 7
-            transport.useRemoved([id(3): "node3"], epoch: 5, haveFormerIdentity: false)
+            transport.setRemovedNodes([id(3): "node3"], epoch: 5, haveFormerIdentity: false)
         }
         let namesake = FrameCodec(cluster: theirs, node: id(number))
         namesake.clusterIdentity = 8
@@ -265,7 +265,7 @@ import Testing
         try await withPair(limits: limits) { _, first, second in
             let ballot = Ballot(round: 1, node: id(1))
             let entry = Entry(ballot: ballot, stamp: .zero, content: .command(Array(repeating: 7, count: 200_000)))
-            let accept = Accept(ballot: ballot, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry])
+            let accept = Accept(ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry])
             try await eventually("the stream is there") { try await first.status(of: id(2)).isConnected }
             try await first.send(.accept(accept), to: id(2))
             try await eventually("it is counted") { try await first.counters.oversizeDropped == 1 }

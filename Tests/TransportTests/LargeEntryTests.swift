@@ -14,7 +14,7 @@ import Testing
         let second = try await RunningNode(description, id(2), on: group.next(), limits: limits)
         let ballot = Ballot(round: 1, node: id(1))
         let entry = Entry(ballot: ballot, stamp: .zero, content: .command(Array(repeating: 7, count: 200_000)))
-        let accept = Accept(ballot: ballot, ballotFirst: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry])
+        let accept = Accept(ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry])
         try await eventually("the peer has said what it supports") { try await first.status(of: id(2)).version > 3 }
         try await first.send(.accept(accept), to: id(2))
         try await eventually("it arrives or is dropped") {
@@ -28,6 +28,6 @@ import Testing
     @Test func limitsFitTheLargestEntryOfAnOlderRelease() {
         let limits = TransportLimits()
         #expect(limits.longMessageByteCountMax >= 64 << 20 + 1024)
-        #expect(limits.frameByteCountMax >= limits.longMessageByteCountMax + limits.frameByteCountAim + 1024)
+        #expect(limits.frameByteCountMax >= limits.longMessageByteCountMax + limits.frameByteCountTarget + 1024)
     }
 }

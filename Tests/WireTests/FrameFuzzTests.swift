@@ -43,7 +43,7 @@ import Testing
     @Test func aLeaseThatWouldOverflowItsGrantIsRefused() {
         var maker = MessageMaker(seed: 1)
         let heartbeat = Heartbeat(
-            ballot: maker.ballot(), ballotFirst: .none, chosenUpTo: .none, sentAt: .zero, lease: TimeSpan(nanoseconds: 1 << 60),
+            ballot: maker.ballot(), ballotFirstSlot: .none, chosenUpTo: .none, sentAt: .zero, lease: TimeSpan(nanoseconds: 1 << 60),
             lastAcknowledged: maker.acknowledgement(), answeredProbe: nil)
         let envelope = Envelope(from: maker.identity(one), to: maker.identity(two), configuration: 1, message: .heartbeat(heartbeat))
         let frame = FrameCodec(cluster: cluster(), node: one).frame(of: [.envelope(envelope, ShardID(rawValue: 1))])

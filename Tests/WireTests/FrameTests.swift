@@ -126,7 +126,7 @@ import Testing
     @Test func frameEncodingMatchesTheGoldenBytes() {
         let ballot = Ballot(round: 5, node: one)
         let entry = Entry(ballot: ballot, stamp: Stamp(rawValue: 9), content: .command([0xAA, 0xBB]))
-        let accept = Accept(ballot: ballot, ballotFirst: Slot(2), chosenUpTo: Slot(3), first: Slot(4), entries: [entry])
+        let accept = Accept(ballot: ballot, ballotFirstSlot: Slot(2), chosenUpTo: Slot(3), first: Slot(4), entries: [entry])
         let envelope = Envelope(
             from: ReplicaIdentity(node: one, incarnation: Incarnation(rawValue: 0x11), boot: Boot(rawValue: 0x12)),
             to: ReplicaIdentity(node: two, incarnation: Incarnation(rawValue: 0x13), boot: Boot(rawValue: 0x14)), configuration: 1,

@@ -82,8 +82,8 @@ struct MessageMaker {
     }
 
     /// Version 3 has no such field.
-    mutating func recollection() -> Recollection? {
-        version > 3 ? Recollection(promised: ballot(), acknowledgement: acknowledgement()) : nil
+    mutating func rememberedVotes() -> RememberedVotes? {
+        version > 3 ? RememberedVotes(promised: ballot(), acknowledgement: acknowledgement()) : nil
     }
 
     /// One message of each kind.
@@ -96,7 +96,7 @@ struct MessageMaker {
             .introduction(
                 Introduction(
                     stage: stage, members: members(), origin: Origin(slot: slot(), hash: word()), supportedLevel: level(),
-                    recollection: recollection(), wantsAnswer: coin())),
+                    rememberedVotes: rememberedVotes(), wantsAnswer: coin())),
             .preVote(PreVote(ballot: ballot(), chosenUpTo: slot())),
             .preVoteReply(PreVoteReply(ballot: ballot(), isGranted: coin(), promised: ballot())),
             .prepare(
@@ -107,11 +107,11 @@ struct MessageMaker {
                 Promise(ballot: ballot(), chosenUpTo: slot(), part: UInt16(count(4)), parts: UInt16(5 + count(4)), entries: slotted())),
             .rejection(Rejection(ballot: ballot(), promised: ballot())),
             .accept(
-                Accept(ballot: proposed, ballotFirst: slot(), chosenUpTo: slot(), first: slot(), entries: entries(ballot: proposed))),
+                Accept(ballot: proposed, ballotFirstSlot: slot(), chosenUpTo: slot(), first: slot(), entries: entries(ballot: proposed))),
             .accepted(Accepted(acknowledgement: acknowledgement(), hasGap: coin())),
             .heartbeat(
                 Heartbeat(
-                    ballot: ballot(), ballotFirst: slot(), chosenUpTo: chosen, sentAt: instant(), lease: lease,
+                    ballot: ballot(), ballotFirstSlot: slot(), chosenUpTo: chosen, sentAt: instant(), lease: lease,
                     lastAcknowledged: acknowledgement(), answeredProbe: coin() ? instant() : nil,
                     quiescenceOffer: version > 3 && coin() ? GroupTicket(process: word(), number: UInt16(count(1023))) : nil,
                     storedByAll: version > 3 && coin() ? slot() : nil, horizon: version > 4 ? chosen.advanced(by: count(4096)) : .none)),
@@ -157,7 +157,7 @@ struct MessageMaker {
                 number: word(),
                 KeyChanges([KeyChange(key: bytes(9), events: [.string("set"), .generic("expire")]), KeyChange(key: [], events: [])])),
             .snapshotWanted(SnapshotRequest(atLeast: number(), slot: number(), offset: number(), supportedLevel: level().rawValue)),
-            .snapshotWanted(SnapshotRequest(atLeast: number(), slot: 0, offset: 0, supportedLevel: level().rawValue, isOfWitness: true)),
+            .snapshotWanted(SnapshotRequest(atLeast: number(), slot: 0, offset: 0, supportedLevel: level().rawValue, isFromWitness: true)),
             .snapshotChunk(
                 SnapshotChunk(slot: number(), byteCount: number(), hash: word(), offset: number(), bytes: bytes(40))),
         ]

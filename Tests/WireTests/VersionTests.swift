@@ -43,7 +43,7 @@ import Testing
             section(
                 .heartbeat(
                     Heartbeat(
-                        ballot: ballot, ballotFirst: Slot(1), chosenUpTo: Slot(5), sentAt: .zero, lease: .zero, lastAcknowledged: .none,
+                        ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: Slot(5), sentAt: .zero, lease: .zero, lastAcknowledged: .none,
                         answeredProbe: probe, horizon: horizon)))
         }
         let grants = NodeReadGrants(lease: .milliseconds(200), groups: GroupSet(bytes: [1]))

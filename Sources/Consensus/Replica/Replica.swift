@@ -229,7 +229,7 @@ final class Replica {
     /// Asks the followers for a longer lease if the command is so large that replicating it could outlast the usual lease.
     func extendLeaseForLargeCommand(byteCount: Int) {
         guard byteCount >= Settings.longEntryBytes else { return }
-        step(.longCommandComes(byteCount: byteCount))
+        step(.longCommandAnnounced(byteCount: byteCount))
         network.flush()
     }
 

@@ -43,11 +43,11 @@ package final class ShardServer: CommandExecutor {
     package var executorOfOtherShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
 
     /// `recovered`, `appliedUpTo` and `rolledUpTo` come from opening the replica's directory. The table replays the log up to `appliedUpTo`
-    /// before it answers anything, and has got as far as `rolledUpTo`. `aloneSince` is a moment by which all earlier processes of this node
+    /// before it answers anything, and has got as far as `rolledUpTo`. `earlierProcessesEndedBy` is a moment by which all earlier processes of this node
     /// had ended. `leases` is shared by the node's replicas, which it tells apart by `ordinal`. Without `leases`, the group keeps sending
     /// its own heartbeats even while it is idle.
     package init(
-        settings: Settings, recovered: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, aloneSince: Instant? = nil,
+        settings: Settings, recovered: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, earlierProcessesEndedBy: Instant? = nil,
         ledger: any LedgerPort, table: any TablePort,
         snapshots: any SnapshotPort, procedures: any ProcedurePort, network: any NetworkPort, timing: any TimingPort,
         client makeClient: ClientPort.Factory, elections: ElectionLimiter = ElectionLimiter(), leases: SharedLeases? = nil, ordinal: Int = 0
@@ -64,7 +64,7 @@ package final class ShardServer: CommandExecutor {
             Group(
                 state: recovered, appliedUpTo: appliedUpTo, rolledUpTo: rolledUpTo, firstMembers: settings.bootstrapMembers,
                 otherNodes: settings.nodesWithoutReplica, preferredLeader: settings.shard.preferredLeader, settings: groupSettings,
-                ticket: leases?.registerForSharedHeartbeats(ofShard: ordinal), random: timing.random(), aloneSince: aloneSince,
+                ticket: leases?.registerForSharedHeartbeats(ofShard: ordinal), random: timing.random(), earlierProcessesEndedBy: earlierProcessesEndedBy,
                 at: timing.now),
             settings: settings, recovered: recovered, ledger: ledger, table: table, network: network, timing: timing,
             elections: elections, leases: leases ?? SharedLeases(process: 0))
@@ -374,7 +374,7 @@ package final class ShardServer: CommandExecutor {
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard !replica.isClosed else { return completion(.failed(.replicaRemoved)) }
         publishFeatureLevel()
-        if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader, replica.status.level >= .v4 || !command.awaitsFourthLevel
+        if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader, replica.status.level >= .v4 || !command.mustWaitForLevel4
         {
             replica.reads.startLocal(query, waitsForLocks: !query.isOfClient) { [weak self] reply in
                 // If the keys are locked, send the read to the leader, since a retry here might always find them locked again. The leader

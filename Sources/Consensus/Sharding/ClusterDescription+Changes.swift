@@ -17,10 +17,10 @@ extension ClusterDescription {
     }
 
     /// Whether `other` has the same encryption settings and users.
-    package func hasAccess(of other: ClusterDescription) -> Bool { encryption == other.encryption && plainUsers == other.plainUsers }
+    package func hasAccess(of other: ClusterDescription) -> Bool { encryption == other.encryption && usersWithoutLineNumber == other.usersWithoutLineNumber }
 
     /// The users without their line number, for comparison.
-    private var plainUsers: UsersSource? { if case .text(let text, _) = users { .text(text, firstLine: 0) } else { users } }
+    private var usersWithoutLineNumber: UsersSource? { if case .text(let text, _) = users { .text(text, firstLine: 0) } else { users } }
 
     /// Why the nodes of this cluster can't switch to the cluster file `next`. Nil if they can, in which case nodes with the old file and
     /// nodes with the new one work together.

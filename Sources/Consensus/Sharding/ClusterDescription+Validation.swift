@@ -73,7 +73,7 @@ extension ClusterDescription {
             }
             try validateReplicas(of: shard, field)
             try validateWitnesses(of: shard, field)
-            if !shard.isCalledOff { try validateSource(of: shard, field) }
+            if !shard.isSplitCancelled { try validateSource(of: shard, field) }
         }
     }
 

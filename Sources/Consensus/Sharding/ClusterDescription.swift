@@ -130,7 +130,7 @@ package struct ShardDescription: Hashable, Sendable {
     }
 
     /// Whether this shard's split from its source was cancelled, so that it never had keys.
-    package var isCalledOff: Bool { isRemoved && target == nil }
+    package var isSplitCancelled: Bool { isRemoved && target == nil }
 
     func with(keys: KeyRange) -> ShardDescription {
         ShardDescription(

@@ -7,7 +7,7 @@
 /// A byte that is not text, or that has a meaning here, is written `\xNN`.
 extension KeyRange {
     package enum Problem: Error, Hashable, Sendable, CustomStringConvertible {
-        case noRange(String)
+        case notARange(String)
         case starInside(String)
         case ambiguous(String)
         case empty(String)
@@ -15,7 +15,7 @@ extension KeyRange {
 
         package var description: String {
             switch self {
-            case .noRange(let text): "'\(text)' is no range of keys: write a prefix 'x*', a range 'from..to', or '*' for every key"
+            case .notARange(let text): "'\(text)' is no range of keys: write a prefix 'x*', a range 'from..to', or '*' for every key"
             case .starInside(let text): "'\(text)' has a * that is not at its end: write \\x2a for a literal one"
             case .ambiguous(let text): "'\(text)' can be read in two ways: write \\x2e for a literal dot beside '..'"
             case .empty(let text): "'\(text)' holds no key: what stands before '..' must sort before what stands after it"
@@ -30,7 +30,7 @@ extension KeyRange {
             guard !bytes.contains(UInt8(ascii: "*")) else { throw .starInside(text) }
             try self.init(from: bytes[..<separator], to: bytes[(separator + 2)...], text: text)
         } else {
-            guard let last = bytes.last, last == UInt8(ascii: "*") else { throw .noRange(text) }
+            guard let last = bytes.last, last == UInt8(ascii: "*") else { throw .notARange(text) }
             guard !bytes.dropLast().contains(UInt8(ascii: "*")) else { throw .starInside(text) }
             let prefix = try Self.unescaped(bytes.dropLast(), in: text)
             self.init(lower: prefix, upper: Self.successor(ofPrefix: prefix), text: text)
@@ -38,7 +38,7 @@ extension KeyRange {
     }
 
     private init(from: ArraySlice<UInt8>, to: ArraySlice<UInt8>, text: String) throws(Problem) {
-        guard !from.isEmpty || !to.isEmpty else { throw .noRange(text) }
+        guard !from.isEmpty || !to.isEmpty else { throw .notARange(text) }
         guard to.first != UInt8(ascii: "."), Self.separator(in: Array(to)) == nil else { throw .ambiguous(text) }
         let lower = try Self.unescaped(from, in: text)
         let upper = try Self.unescaped(to, in: text)

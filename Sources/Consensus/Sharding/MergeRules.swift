@@ -35,7 +35,7 @@ struct MergeRules {
 
     private func validate(_ shard: ShardDescription) throws(ClusterProblem) {
         let field = "shards.\(shard.name)"
-        if shard.isCalledOff, shard.source == nil {
+        if shard.isSplitCancelled, shard.source == nil {
             throw ClusterProblem(field: field + ".removed", text: "its keys would be lost: merge it first, with into:")
         }
         guard let id = shard.target else { return }
@@ -62,7 +62,7 @@ struct MergeRules {
             if shard.target != nil, line.target != shard.target || !line.keys.hasSameKeys(as: shard.keys) {
                 return "it takes back the merge of \(shard.name): \(keeping), and split the merged shard instead"
             }
-            guard !line.isCalledOff, !next.history.firstRange(of: line).hasSameKeys(as: history.firstRange(of: shard)) else { continue }
+            guard !line.isSplitCancelled, !next.history.firstRange(of: line).hasSameKeys(as: history.firstRange(of: shard)) else { continue }
             return
                 "it gives \(shard.name) other keys than splits and merges can: a new shard names after from: the one that has its keys now"
         }

@@ -5,7 +5,7 @@ package import DecreePaxos
 /// The shards have a total order, and keys move only to later shards. So no key returns to a shard, and a scan in that order misses none.
 package struct ShardHistory: Hashable, Sendable {
     /// A range of keys that all pass through the same sequence of shards.
-    package struct Stretch: Hashable, Sendable {
+    package struct RangeRoute: Hashable, Sendable {
         package var keys: KeyRange
         /// The shards that the keys pass through, from the first one to their final owner.
         package var holders: [ShardID]
@@ -18,7 +18,7 @@ package struct ShardHistory: Hashable, Sendable {
     private let firstKeys: [ShardID: [UInt8]]
 
     init(_ ordered: [ShardDescription]) {
-        shards = ordered.filter { !$0.isCalledOff }
+        shards = ordered.filter { !$0.isSplitCancelled }
         ordinals = Dictionary(zip(shards.map(\.id), shards.indices)) { $1 }
         firstKeys = Dictionary(shards.compactMap { shard in shard.target.map { ($0, shard.keys.upper ?? []) } }) {
             $0.lexicographicallyPrecedes($1) ? $1 : $0
@@ -88,12 +88,12 @@ package struct ShardHistory: Hashable, Sendable {
 
     /// The shards and their ranges before any split or merge. Nodes with different cluster files work together as long as these are the
     /// same: they agree on where each key is, or was.
-    package var originalRanges: [(name: String, text: String)] { firstTexts(of: origins) }
+    package var originalRanges: [(name: String, text: String)] { originalRangeTexts(of: origins) }
 
     /// Like `originalRanges`, for the shards that were added later. A node that does not know such a shard refuses its keys.
-    var addedRanges: [(name: String, text: String)] { firstTexts(of: shards.filter(\.isAdded)) }
+    var addedRanges: [(name: String, text: String)] { originalRangeTexts(of: shards.filter(\.isAdded)) }
 
-    private func firstTexts(of roots: [ShardDescription]) -> [(name: String, text: String)] {
+    private func originalRangeTexts(of roots: [ShardDescription]) -> [(name: String, text: String)] {
         roots.map { shard in
             let keys = family(of: shard).map(\.keys)
             guard keys.count > 1 || isTarget(shard) else { return (shard.name, shard.keys.text) }
@@ -112,10 +112,10 @@ package struct ShardHistory: Hashable, Sendable {
     package var identifyingShard: ShardID? { origins.map(\.id).min() }
 
     /// All keys that any shard has had, divided by the sequence of shards that they pass through. Ascending.
-    package var stretches: [Stretch] {
+    package var stretches: [RangeRoute] {
         guard hasMerges else {
             return shards.map {
-                Stretch(keys: $0.keys, holders: sequence(first: $0) { $0.source.flatMap { self[$0] } }.map(\.id).reversed())
+                RangeRoute(keys: $0.keys, holders: sequence(first: $0) { $0.source.flatMap { self[$0] } }.map(\.id).reversed())
             }
         }
         let firstRanges = shards.map(firstRange)
@@ -128,18 +128,18 @@ package struct ShardHistory: Hashable, Sendable {
             let way: UnfoldFirstSequence<Int> = sequence(first: origin) { ordinal in
                 (receiver(from: shards[ordinal].id) ?? shards[ordinal].target.flatMap { ordinals[$0] }).flatMap { $0 > ordinal ? $0 : nil }
             }
-            return Stretch(
+            return RangeRoute(
                 keys: KeyRange(lower: lowers[index], upper: lowers.dropFirst(index + 1).first), holders: way.map { shards[$0].id })
         }
     }
 
     /// Like `stretches`, but without the shards that the keys are known to have left: those up to the last removed one.
-    package var routes: [Stretch] {
+    package var routes: [RangeRoute] {
         stretches.reduce(into: []) { routes, stretch in
             let holders: [ShardID] = stretch.holders.reversed().prefix { self[$0]?.isRemoved == false }.reversed()
             // A split and a merge may lead from the same shard to the same other one, at different times.
             guard let last = routes.last, last.holders == holders, holders.count == 1 else {
-                return routes.append(Stretch(keys: stretch.keys, holders: holders))
+                return routes.append(RangeRoute(keys: stretch.keys, holders: holders))
             }
             routes[routes.count - 1].keys = KeyRange(lower: last.keys.lower, upper: stretch.keys.upper)
         }

@@ -7,7 +7,7 @@ package enum DumpPayload {
     static let footerByteCount: Int = 10
 
     package static func bytes(of value: RDBValue) -> Bytes {
-        let type = RDBType(value.kind, hasTimes: value.hasTimes)
+        let type = RDBType(value.kind, hasFieldTTLs: value.hasFieldTTLs)
         var writer = RDBWriter()
         writer.write(type.rawValue)
         writer.write(value)
@@ -22,7 +22,7 @@ package enum DumpPayload {
         guard bytes.count - bytesMax <= bytesMax else {
             throw RequestError(limit: "ERR a payload of \(bytes.count) bytes is more than a write of \(bytesMax) bytes can hold")
         }
-        var chunks = JoinedChunks()
+        var chunks = ChunkJoiner()
         try require(try read(bytes, bytesMax: bytesMax) { chunks.add($0) })
         guard let value = chunks.value, value.isValid else { throw badFormat }
         return value
@@ -32,9 +32,9 @@ package enum DumpPayload {
     package static func read(_ bytes: Bytes, bytesMax: Int, _ take: (RDBChunk) throws -> Void) throws -> Bool {
         var reader = try reader(of: bytes, bytesMax: bytesMax)
         let number = try reader.byte()
-        let isOfValkey = bytes[bytes.count - footerByteCount] >= 80
+        let isValkey = bytes[bytes.count - footerByteCount] >= 80
         var foreign: String? = "Redis's type \(number)"
-        if let type = RDBType(rawValue: number), isOfValkey || type != .valkeyHashWithTimes {
+        if let type = RDBType(rawValue: number), isValkey || type != .valkeyHashWithTimes {
             foreign = try withoutActuallyEscaping(take) { try RDBValueReader(type: type, take: $0).read(from: &reader) }
         }
         if let foreign { throw RequestError(limit: "ERR the payload has a kind of value that can't be restored here: \(foreign)") }

@@ -107,7 +107,7 @@ struct ListpackWriter {
     private var entries: Bytes = []
     private var count: Int = 0
     private let isShort: Bool
-    private(set) var hasDisputedLength: Bool = false
+    private(set) var hasAmbiguousBackLength: Bool = false
 
     init(hasShortBackwardLengths: Bool) { isShort = hasShortBackwardLengths }
 
@@ -123,7 +123,7 @@ struct ListpackWriter {
 
     private mutating func add(_ entry: Bytes) {
         let width = PackedList.backwardLengthCount(entry.count, isShort: isShort)
-        if width != PackedList.backwardLengthCount(entry.count, isShort: !isShort) { hasDisputedLength = true }
+        if width != PackedList.backwardLengthCount(entry.count, isShort: !isShort) { hasAmbiguousBackLength = true }
         entries += entry
         // All but the first byte have the highest bit set.
         for index in 0..<width { entries.append(UInt8(entry.count >> (7 * (width - 1 - index)) & 0x7F) | (index == 0 ? 0 : 0x80)) }

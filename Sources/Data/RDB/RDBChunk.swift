@@ -28,7 +28,7 @@ package enum RDBChunk: Hashable, Sendable {
 }
 
 /// Assembles a value from its chunks.
-struct JoinedChunks {
+struct ChunkJoiner {
     private var strings: [Bytes] = []
     private var fields: [RDBValue.Field] = []
     private var members: [RDBValue.Member] = []

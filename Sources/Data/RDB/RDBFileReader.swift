@@ -16,7 +16,7 @@ package struct RDBFileProblem: Error, Hashable {
 /// The opcodes of an RDB file's records other than keys and values.
 enum RDBOpcode: UInt8 {
     /// Vendor-specific: a slot migration in Valkey, or a module's metadata for the next key in Redis.
-    case ofVendor = 243
+    case vendorSpecific = 243
     case slotSizes, function, earlyFunction, moduleData, idleTime, frequency, attribute, databaseSizes
     case expiryInMilliseconds, expiryInSeconds, database, end
 }
@@ -44,7 +44,7 @@ package struct RDBFileReader {
     private static let textBytesMax: Int = 128 << 20
 
     package let version: Int
-    private let isOfValkey: Bool
+    private let isValkey: Bool
     private let source: any RDBSource
     private var reader: RDBReader
     private var database: UInt64 = 0
@@ -60,8 +60,8 @@ package struct RDBFileReader {
         self.source = source
         reader = RDBReader(source, textBytesMax: Self.textBytesMax)
         let header = source.byteCount < 9 ? [] : Bytes(try reader.take(9))
-        isOfValkey = header.first == UInt8(ascii: "V")
-        guard Self.isStart(header), let version = Int(String(decoding: header.dropFirst(isOfValkey ? 6 : 5), as: UTF8.self)) else {
+        isValkey = header.first == UInt8(ascii: "V")
+        guard Self.isStart(header), let version = Int(String(decoding: header.dropFirst(isValkey ? 6 : 5), as: UTF8.self)) else {
             throw RDBFileProblem(text: "is no RDB file: it begins with neither REDIS nor VALKEY and a version")
         }
         self.version = version
@@ -115,11 +115,11 @@ package struct RDBFileReader {
             case .slotSizes: _ = try (reader.length(), reader.length(), reader.length())
             case .function: return .library(try reader.text())
             case .earlyFunction: throw RDBFileProblem(text: "has functions of a release candidate of Redis 7.0: delete them there")
-            case .ofVendor:
-                let text = isOfValkey ? "was saved during a migration of slots: wait for its end" : "has a module's data about keys"
+            case .vendorSpecific:
+                let text = isValkey ? "was saved during a migration of slots: wait for its end" : "has a module's data about keys"
                 throw RDBFileProblem(text: text + ", and save it again")
             case nil:
-                guard let type = RDBType(rawValue: byte), isOfValkey || type != .valkeyHashWithTimes else {
+                guard let type = RDBType(rawValue: byte), isValkey || type != .valkeyHashWithTimes else {
                     throw RDBFileProblem(
                         text: "has the unknown type \(byte) at byte \(offset - 1): it is damaged, or its version \(version) is too new")
                 }
@@ -131,7 +131,7 @@ package struct RDBFileReader {
 
     private func problem(_ error: any Error) -> any Error {
         guard error is RequestError else { return error }
-        guard reader.hasRunOut else { return RDBFileProblem(text: "is damaged before byte \(offset). Take another copy") }
+        guard reader.didReadPastEnd else { return RDBFileProblem(text: "is damaged before byte \(offset). Take another copy") }
         return RDBFileProblem(text: "is cut off or damaged: what begins before byte \(offset) reaches past its end. Take another copy")
     }
 }

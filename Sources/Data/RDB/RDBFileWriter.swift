@@ -58,7 +58,7 @@ package struct RDBFileWriter {
     /// `firstExpiry` is a hash's earliest field expiry, which the `common` dialect can't represent.
     package mutating func begin(_ key: Key, _ kind: KeyKind, count: UInt64, expiresAt: UInt64?, firstExpiry: Int64?) {
         beginKey(in: UInt64(Database(of: key).number), expiresAt: expiresAt)
-        type = RDBType(kind, hasTimes: firstExpiry != nil)
+        type = RDBType(kind, hasFieldTTLs: firstExpiry != nil)
         if type == .hashWithTimes, dialect == .valkey { type = .valkeyHashWithTimes }
         self.firstExpiry = firstExpiry.map(limited)
         entryCount = 0
@@ -116,7 +116,7 @@ package struct RDBFileWriter {
 
     /// False once a value was written that some of the dialect's servers can't load.
     package var fitsDialect: Bool {
-        dialect == .common ? !writer.hasDisputedLength && firstExpiry == nil : dialect != .redis70 || firstExpiry == nil
+        dialect == .common ? !writer.hasAmbiguousBackLength && firstExpiry == nil : dialect != .redis70 || firstExpiry == nil
     }
 
     /// Ends the file, and returns the remaining bytes.

@@ -20,7 +20,7 @@ struct RDBReader {
     /// The sum of the lengths of all strings so far.
     private(set) var textByteCount: Int = 0
     /// Whether a read went past the end of the input.
-    private(set) var hasRunOut: Bool = false
+    private(set) var didReadPastEnd: Bool = false
 
     private enum Length {
         case bytes(UInt64)
@@ -47,8 +47,8 @@ struct RDBReader {
     /// Skips `skipped` bytes, and then buffers at least `count` bytes.
     private mutating func refill(_ count: UInt64, skipping skipped: UInt64 = 0) throws {
         let left = source.map { UInt64($0.byteCount - offset) } ?? 0
-        hasRunOut = skipped > left || count > left - skipped
-        guard let source, !hasRunOut else { throw badFormat }
+        didReadPastEnd = skipped > left || count > left - skipped
+        guard let source, !didReadPastEnd else { throw badFormat }
         let start = offset + Int(skipped)
         rest = try source.bytes(at: start, count: min(max(Int(count), 256 << 10), source.byteCount - start))[...]
         end = start + rest.count

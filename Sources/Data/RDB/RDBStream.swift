@@ -46,9 +46,9 @@ extension RDBWriter {
             pack.write(Int64(isSame ? 3 + entry.fields.count / 2 : 4 + entry.fields.count))
         }
         write(length: 16)
-        write(wholeID: first.id)
+        write(rawID: first.id)
         write(text: pack.bytes)
-        if pack.hasDisputedLength { hasDisputedLength = true }
+        if pack.hasAmbiguousBackLength { hasAmbiguousBackLength = true }
     }
 
     private mutating func write(_ group: WholeStream.Group) {
@@ -56,14 +56,14 @@ extension RDBWriter {
         write(id: group.last)
         write(length: group.readCount ?? .max)
         write(list: group.consumers.flatMap(\.pending).sorted { $0.id < $1.id }) {
-            $0.write(wholeID: $1.id)
+            $0.write(rawID: $1.id)
             $0.write($1.time)
             $0.write(length: $1.count)
         }
         write(list: group.consumers) {
             $0.write(text: $1.name)
             $0.write($1.seenAt)
-            $0.write(list: $1.pending) { $0.write(wholeID: $1.id) }
+            $0.write(list: $1.pending) { $0.write(rawID: $1.id) }
         }
     }
 }
@@ -74,7 +74,7 @@ extension RDBReader {
         var firstID: StreamID?
         for _ in 0..<(try length()) {
             try require(length() == 16)
-            let (first, pack): (StreamID, [Bytes]) = try (wholeID(), listpack())
+            let (first, pack): (StreamID, [Bytes]) = try (rawID(), listpack())
             let entries = pack.isEmpty && skippedByteCount != nil ? [] : try Self.entries(pack, from: first)
             count += entries.count
             firstID = firstID ?? entries.first?.id
@@ -110,7 +110,7 @@ extension RDBReader {
 
     private mutating func id() throws -> StreamID { StreamID(try length(), try length()) }
 
-    private mutating func wholeID() throws -> StreamID { StreamID(try bigEndian(byteCount: 8), try bigEndian(byteCount: 8)) }
+    private mutating func rawID() throws -> StreamID { StreamID(try bigEndian(byteCount: 8), try bigEndian(byteCount: 8)) }
 
     private static func entries(_ pack: [Bytes], from first: StreamID) throws -> [WholeStream.Entry] {
         var rest = pack[...]
@@ -154,7 +154,7 @@ extension RDBReader {
         let readCount = type == .oldStream ? estimate(last) : try length()
         var pending: [StreamID: WholeStream.Delivery] = [:]
         for _ in 0..<(try length()) {
-            let id = try wholeID()
+            let id = try rawID()
             pending[id] = WholeStream.Delivery(id: id, time: try bits(), count: try length())
         }
         var consumers = try list { reader in
@@ -179,7 +179,7 @@ extension RDBReader {
 
     private mutating func deliveries(from pending: inout [StreamID: WholeStream.Delivery]) throws -> [WholeStream.Delivery] {
         try list { reader in
-            guard let delivery = pending.removeValue(forKey: try reader.wholeID()) else { throw badFormat }
+            guard let delivery = pending.removeValue(forKey: try reader.rawID()) else { throw badFormat }
             return delivery
         }
     }

@@ -43,7 +43,7 @@ package enum RDBValue: Hashable, Sendable {
         }
     }
 
-    var hasTimes: Bool { if case .hash(let fields) = self { fields.firstExpiry != nil } else { false } }
+    var hasFieldTTLs: Bool { if case .hash(let fields) = self { fields.firstExpiry != nil } else { false } }
 
     /// False for what Redis never stores: an empty collection other than a stream, or an inconsistent stream.
     package var isValid: Bool {
@@ -93,11 +93,11 @@ enum RDBType: UInt8 {
     var isStream: Bool { [.oldStream, .stream, .newStream, .streamWithProducers, .streamWithReleasedEntries].contains(self) }
 
     /// The encoding that Decree writes: the one that the oldest versions can read.
-    init(_ kind: KeyKind, hasTimes: Bool) {
+    init(_ kind: KeyKind, hasFieldTTLs: Bool) {
         self =
             switch kind {
             case .string: .string
-            case .hash: hasTimes ? .hashWithTimes : .hash
+            case .hash: hasFieldTTLs ? .hashWithTimes : .hash
             case .set: .set
             case .sortedSet: .sortedSet
             case .list: .list

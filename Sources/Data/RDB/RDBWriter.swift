@@ -3,9 +3,9 @@ import DecreeRows
 /// Writes values in the RDB format.
 struct RDBWriter {
     private(set) var bytes: Bytes = []
-    /// Selects the variant of `PackedList.backwardLengthCount`. `hasDisputedLength` records whether that choice affected the output.
+    /// Selects the variant of `PackedList.backwardLengthCount`. `hasAmbiguousBackLength` records whether that choice affected the output.
     var hasShortBackwardLengths: Bool = false
-    var hasDisputedLength: Bool = false
+    var hasAmbiguousBackLength: Bool = false
 
     mutating func takeBytes() -> Bytes { exchange(&bytes, with: []) }
 
@@ -34,7 +34,7 @@ struct RDBWriter {
     }
 
     /// Sixteen bytes, big-endian.
-    mutating func write(wholeID id: StreamID) {
+    mutating func write(rawID id: StreamID) {
         write(id.milliseconds.byteSwapped)
         write(id.sequence.byteSwapped)
     }

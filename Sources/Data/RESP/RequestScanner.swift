@@ -80,7 +80,7 @@ struct ArgumentSpan: Sendable {
                 return try scanLine(bytes)
             case .bulkHeader:
                 guard position < bytes.count else { return .incomplete }
-                guard bytes[position] == UInt8(ascii: "$") else { throw Self.notABulk(bytes[position]) }
+                guard bytes[position] == UInt8(ascii: "$") else { throw Self.expectedBulkError(bytes[position]) }
                 guard let length = try number(in: bytes, of: "bulk", tooLong: "bulk") else { return .incomplete }
                 guard length >= 0, length <= (isRestricted ? Self.restrictedBytesMax : limits.requestBytesMax) else {
                     throw ProtocolError(text: "invalid bulk length")
@@ -191,7 +191,7 @@ struct ArgumentSpan: Sendable {
         return .request
     }
 
-    private static func notABulk(_ byte: UInt8) -> ProtocolError {
+    private static func expectedBulkError(_ byte: UInt8) -> ProtocolError {
         ProtocolError(text: "expected '$', got '\(Character(UnicodeScalar(byte)))'")
     }
 }

@@ -56,7 +56,7 @@ package struct Database: Hashable, Sendable {
 }
 
 /// The number of keys in each database except database 0.
-package struct OtherDatabases: Hashable, Sendable {
+package struct OtherDatabaseKeyCounts: Hashable, Sendable {
     /// Index 0 is database 1. Empty while only database 0 is in use.
     private var counts: [Int64] = []
 
@@ -78,16 +78,16 @@ package struct OtherDatabases: Hashable, Sendable {
         if counts.allSatisfy({ $0 == 0 }) { counts = [] }
     }
 
-    package static func + (left: OtherDatabases, right: OtherDatabases) -> OtherDatabases {
+    package static func + (left: OtherDatabaseKeyCounts, right: OtherDatabaseKeyCounts) -> OtherDatabaseKeyCounts {
         guard !left.counts.isEmpty, !right.counts.isEmpty else { return left.counts.isEmpty ? right : left }
-        var sum = OtherDatabases()
+        var sum = OtherDatabaseKeyCounts()
         sum.counts = zip(left.counts, right.counts).map(&+)
         return sum
     }
 }
 
 /// The text form: `DATABASE:KEYS` pairs, as in `1:20 3:5`. Empty databases are left out.
-extension OtherDatabases: CustomStringConvertible {
+extension OtherDatabaseKeyCounts: CustomStringConvertible {
     package var description: String {
         counts.enumerated().filter { $0.element != 0 }.map { "\($0.offset + 1):\($0.element)" }.joined(separator: " ")
     }

@@ -16,7 +16,7 @@ package struct MemoryRows: Rows, Sendable {
     /// Ascending by id.
     package private(set) var rows: [Row] = []
     package private(set) var largestID: UInt64 = 0
-    package private(set) var others = OtherDatabases()
+    package private(set) var others = OtherDatabaseKeyCounts()
     /// Only for lookups. Its order changes from run to run, so nothing iterates over it.
     private var ids: [[UInt8]: UInt64] = [:]
     private var elements: [UInt64: SortedMap] = [:]
@@ -95,7 +95,7 @@ package struct MemoryRows: Rows, Sendable {
         elements = [:]
         ids = [:]
         rows = []
-        others = OtherDatabases()
+        others = OtherDatabaseKeyCounts()
     }
 
     private func existing(_ key: [UInt8]) -> Row? { row(of: key).flatMap { isGone($0) ? nil : $0 } }

@@ -35,7 +35,7 @@ package protocol ReadableRows {
     /// The number of keys, including expired ones that are not removed yet.
     var count: UInt64 { get }
     /// Like `count`, for each database except database 0.
-    var others: OtherDatabases { get }
+    var others: OtherDatabaseKeyCounts { get }
     /// Only whole tables keep these counts. Staged changes are not included, and rows that can't list their keys return zeros.
     var ttlCounts: TTLCounts { get }
     /// The largest id ever assigned. It never decreases, so that ids are the same on every replica.
@@ -61,7 +61,7 @@ package protocol ReadableRows {
     var nextCollection: UInt64 { get }
     /// Returns false only if none of these keys has had a row with an id above `id`. The result may differ between replicas, so writes must
     /// not call this.
-    func mayHaveMade(_ keys: [Key], after id: UInt64) -> Bool
+    func mayHaveCreated(_ keys: [Key], after id: UInt64) -> Bool
 }
 
 /// The rows of a shard, as the state machine changes them. A node keeps them in SQLite, and the reference table in memory.
@@ -147,7 +147,7 @@ extension Rows {
 }
 
 extension ReadableRows {
-    package func mayHaveMade(_ keys: [Key], after id: UInt64) -> Bool { largestID > id }
+    package func mayHaveCreated(_ keys: [Key], after id: UInt64) -> Bool { largestID > id }
 
     /// The keys of one database, or those of all if `database` is nil.
     package func keys(after id: UInt64, limit: Int, onlyIn database: Database?) throws -> [(id: UInt64, key: Key)] {

@@ -62,7 +62,7 @@ package struct SortedMap: Sendable {
     private var ends: [UInt64] = []
     package private(set) var count = 0
     /// The number of tombstones.
-    package private(set) var goneCount: Int = 0
+    package private(set) var tombstoneCount: Int = 0
     /// The total size of all keys and values.
     package private(set) var byteCount: Int = 0
 
@@ -101,7 +101,7 @@ package struct SortedMap: Sendable {
             position = Position(block: position.block - 1, offset: blocks[position.block - 1].entries.count)
         }
         blocks[position.block].insert((key, value), at: position.offset)
-        noteEnd(of: position.block)
+        updateEnd(of: position.block)
         if blocks[position.block].entries.count > Self.blockMax { split(position.block, at: position.offset) }
         return nil
     }
@@ -115,7 +115,7 @@ package struct SortedMap: Sendable {
             blocks.remove(at: position.block)
             if !ends.isEmpty { ends.remove(at: min(position.block, ends.count - 1)) }
         } else {
-            noteEnd(of: position.block)
+            updateEnd(of: position.block)
         }
         add(-1, of: entry)
         return entry.value
@@ -124,7 +124,7 @@ package struct SortedMap: Sendable {
     private mutating func add(_ sign: Int, of entry: Entry) {
         count += sign
         byteCount += sign * (entry.key.count + (entry.value?.count ?? 0))
-        if entry.value == nil { goneCount += sign }
+        if entry.value == nil { tombstoneCount += sign }
     }
 
     /// Splits a full block in half. Keys often arrive in order, so if the new key is the last one, only it moves to the new block.
@@ -132,10 +132,10 @@ package struct SortedMap: Sendable {
         let count = blocks[block].entries.count
         blocks.insert(blocks[block].removeRest(from: offset == count - 1 ? offset : count / 2), at: block + 1)
         ends.insert(0, at: block)
-        noteEnd(of: block)
+        updateEnd(of: block)
     }
 
-    private mutating func noteEnd(of block: Int) {
+    private mutating func updateEnd(of block: Int) {
         if block < ends.count { ends[block] = blocks[block].starts[blocks[block].starts.count - 1] }
     }
 

@@ -10,7 +10,7 @@ package struct StagedChanges: Sendable {
     }
 
     /// New collections get temporary ids from this one up. `commit` assigns their real ids.
-    static let firstMade: UInt64 = 1 << 62
+    static let firstTemporaryID: UInt64 = 1 << 62
 
     /// Ordered by each key's first change, so that every replica commits the changes in the same order.
     private(set) var rows: [Change] = []
@@ -55,7 +55,7 @@ package struct StagedChanges: Sendable {
             return
         }
         let changed = elements[collection.id] ?? SortedMap()
-        if collection.id >= Self.firstMade {
+        if collection.id >= Self.firstTemporaryID {
             // Remove any expired row of the key first, since that row would take the new id.
             _ = try table.remove(key)
             collection.id = table.nextCollection

@@ -5,11 +5,11 @@ package struct StagedRows: Rows {
     private let base: any ReadableRows
     private let limit: WorkLimit?
     package private(set) var changes = StagedChanges()
-    private var madeCount: UInt64 = 0
+    private var createdCollectionCount: UInt64 = 0
     /// The net number of keys that the changes add. After `removeAll`, it counts from zero.
     private var addedCount: Int64 = 0
     /// Like `addedCount`, for each database except database 0.
-    private var addedOthers = OtherDatabases()
+    private var addedOthers = OtherDatabaseKeyCounts()
     /// Copy-on-write: copies of this value share it until one of them changes an element.
     private var gaps: ElementGaps?
     private var removalCount: Int = 0
@@ -26,7 +26,7 @@ package struct StagedRows: Rows {
     /// Whether all rows of `base` are removed.
     package var isCleared: Bool { changes.isCleared }
     package var count: UInt64 { UInt64(clamping: (isCleared ? 0 : Int64(clamping: base.count)) + addedCount) }
-    package var others: OtherDatabases { isCleared ? addedOthers : base.others + addedOthers }
+    package var others: OtherDatabaseKeyCounts { isCleared ? addedOthers : base.others + addedOthers }
     package var ttlCounts: TTLCounts { isCleared ? TTLCounts() : base.ttlCounts }
     package var largestID: UInt64 { base.largestID }
     package var countsWork: Bool { limit != nil || base.countsWork }
@@ -167,9 +167,9 @@ package struct StagedRows: Rows {
 }
 
 extension StagedRows {
-    package var nextCollection: UInt64 { StagedChanges.firstMade + madeCount }
+    package var nextCollection: UInt64 { StagedChanges.firstTemporaryID + createdCollectionCount }
 
-    package mutating func reserveCollection() -> UInt64 { StagedChanges.firstMade + exchange(&madeCount, with: madeCount + 1) }
+    package mutating func reserveCollection() -> UInt64 { StagedChanges.firstTemporaryID + exchange(&createdCollectionCount, with: createdCollectionCount + 1) }
 
     package func collection(of key: [UInt8]) throws -> Collection? {
         guard let index = changes.index(of: key) else { return isCleared ? nil : try base.collection(of: key) }
@@ -182,7 +182,7 @@ extension StagedRows {
 
     package func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]? {
         if let change = changes.elements[collection]?[subkey] { return change }
-        let value = collection >= StagedChanges.firstMade ? nil : try base.element(at: subkey, of: collection)
+        let value = collection >= StagedChanges.firstTemporaryID ? nil : try base.element(at: subkey, of: collection)
         try limit?.spend(Work.lookUp + Work.ofBytes(value?.count ?? 0))
         return value
     }
@@ -190,7 +190,7 @@ extension StagedRows {
     package func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         let rest = gaps?.narrowed(range, of: collection) ?? range
         let found = try LayeredElements(changes.elements[collection].map { [$0] } ?? []).elements(in: rest, limit: limit) { range, limit in
-            collection >= StagedChanges.firstMade ? [] : try base.elements(in: range, of: collection, limit: limit)
+            collection >= StagedChanges.firstTemporaryID ? [] : try base.elements(in: range, of: collection, limit: limit)
         }
         if let gaps, let first = found.first { gaps.found(first: first.subkey, in: range, of: collection) }
         try self.limit?.spend(found.reduce(Work.lookUp) { $0 + Work.ofReading($1) })
@@ -198,7 +198,7 @@ extension StagedRows {
     }
 
     package mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
-        if collection.id == nextCollection { madeCount += 1 }
+        if collection.id == nextCollection { createdCollectionCount += 1 }
         put(key, .collection(collection), over: try state(of: key), expiry, slot)
     }
 
@@ -231,6 +231,6 @@ extension StagedRows {
         changes.elements[collection.id] = nil
         unshareGaps()
         gaps?.forget(collection.id)
-        if collection.id < StagedChanges.firstMade { changes.removed.append(collection) }
+        if collection.id < StagedChanges.firstTemporaryID { changes.removed.append(collection) }
     }
 }

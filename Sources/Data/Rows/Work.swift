@@ -3,12 +3,12 @@
 package enum Work {
     package static let lookUp: Int = 4
     package static let write: Int = 6
-    package static let bytesOfUnit: Int = 512
+    package static let bytesPerUnit: Int = 512
 
-    package static func ofBytes(_ byteCount: Int) -> Int { byteCount / bytesOfUnit }
+    package static func ofBytes(_ byteCount: Int) -> Int { byteCount / bytesPerUnit }
     /// The cost of loading a stored string into the table's batch, to change its TTL or a part of it. It bounds the size of a batch, which
     /// can end only between entries. The rate is low, so that commands on one or two long strings still count as short.
-    package static func ofKeptBytes(_ byteCount: Int) -> Int { byteCount / (8 * bytesOfUnit) }
+    package static func ofKeptBytes(_ byteCount: Int) -> Int { byteCount / (8 * bytesPerUnit) }
     package static func ofReading(_ element: Element) -> Int { 1 + ofBytes(element.subkey.count + element.value.count) }
 }
 

@@ -50,7 +50,7 @@ struct CrossShardRun {
 
     private mutating func outcome(of command: Command, budget: AnswerBudget) throws -> Outcome {
         rows.time = try source.time(for: command) ?? rows.time
-        try found.findPatternKeys(of: command, on: rows, interpreter)
+        try found.prefetchPatternKeys(of: command, on: rows, interpreter)
         guard let write = command.write else {
             guard case .query(let query) = command else { return .done }
             return try interpreter.answer(query, from: rows, at: rows.time, budget: budget)

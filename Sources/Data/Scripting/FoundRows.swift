@@ -41,7 +41,7 @@ final class FoundRows: ReadableRows {
 
     /// Prefetches the keys that a `SORT`'s patterns name, since each would otherwise cost a round trip. A first trial run treats them as
     /// absent, and records which they are. A second one has the weights, and finds the keys of the results.
-    func findPatternKeys(of command: Command, on staged: StagedRows, _ interpreter: Interpreter) throws {
+    func prefetchPatternKeys(of command: Command, on staged: StagedRows, _ interpreter: Interpreter) throws {
         guard command.operation?.hasKeyPatterns == true else { return }
         try find(command.usedKeys)
         defer { missed = nil }
@@ -100,6 +100,6 @@ final class FoundRows: ReadableRows {
     // These are stubs. Queries about all keys go to the table itself.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] { [] }
     var count: UInt64 { 0 }
-    var others: OtherDatabases { OtherDatabases() }
+    var others: OtherDatabaseKeyCounts { OtherDatabaseKeyCounts() }
     var largestID: UInt64 { 0 }
 }

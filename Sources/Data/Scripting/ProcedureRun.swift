@@ -44,9 +44,9 @@ final class ProcedureRun {
     private var wasDenied = false
     private let startedAt: NIODeadline
     private var chargedSteps: Int = 0
-    private var scanPace = ScanPace()
+    private var scanPageSizer = ScanPageSizer()
     /// The procedure's running time when a row was first guessed (`FetchedRows.hasGuessed`).
-    private var guessesSince: TimeAmount?
+    private var firstGuessAt: TimeAmount?
     /// The number of `SCRIPT KILL` calls, as read by the caller. That way a kill also ends a run that is still waiting for its thread.
     private let killCount: Int
     /// Why the procedure was aborted, if it was.
@@ -57,15 +57,15 @@ final class ProcedureRun {
     /// The assumed maximum size of a row in the read set, without its key. A collection's row is the longest.
     private static let expectedRowBytesMax: Int = 512
     /// How many bytes of a procedure's commands `MONITOR` shows. They are logged with its reply.
-    private static let shownBytesMax = 64 << 10
+    private static let monitorBytesMax = 64 << 10
     // The steps charged for each request. A step is about one Lua instruction.
     private static let requestSteps: Int = 300
     /// The steps charged for a read whose work may be superlinear in its rows. This exceeds a script's budget on the event loop.
     private static let costlyReadSteps: Int = 6000
-    private static let bytesOfStep: Int = 16
+    private static let inputBytesPerStep: Int = 16
     /// The bounds on a step's duration. Steps understate the cost of some commands and instructions, so elapsed time is charged as steps
     /// too. A step lasts as long as one clock read, so a script takes the same path under an emulator or a profiler.
-    private static let nanosecondsOfStep: ClosedRange<Int64> = 25...2500
+    private static let nanosecondsPerStep: ClosedRange<Int64> = 25...2500
     /// The time limit once a row was guessed. A key that is wrongly assumed to be absent may keep a script in a loop.
     private static let dryRunTimeMax: TimeAmount = .milliseconds(250)
 
@@ -111,7 +111,7 @@ final class ProcedureRun {
         }
         let elapsed = engine.thread.now - startedAt
         if writes.isEmpty {
-            source.budgeted?.chargeLuaStepsWithoutFailing(stepsDue(0, after: elapsed))
+            source.budgeted?.chargeLuaStepsWithoutFailing(stepsToCharge(0, after: elapsed))
         } else {
             guard charge(0, after: elapsed) else { return nil }
         }
@@ -150,14 +150,14 @@ final class ProcedureRun {
 
     /// Charges steps to the budget. Returns false if the rows refuse further work.
     private func charge(_ steps: Int, after elapsed: TimeAmount) -> Bool {
-        let due = stepsDue(steps, after: elapsed)
+        let due = stepsToCharge(steps, after: elapsed)
         chargedSteps += due
         do { try source.budgeted?.chargeLuaSteps(due) } catch { isUnavailable = true }
         return !isUnavailable
     }
 
-    private func stepsDue(_ steps: Int, after elapsed: TimeAmount) -> Int {
-        let bounds = Self.nanosecondsOfStep
+    private func stepsToCharge(_ steps: Int, after elapsed: TimeAmount) -> Int {
+        let bounds = Self.nanosecondsPerStep
         guard elapsed.nanoseconds / bounds.lowerBound > chargedSteps + steps else { return steps }
         let stepTime = min(max(engine.thread.clockReadTime.nanoseconds, bounds.lowerBound), bounds.upperBound)
         return max(steps, Int(elapsed.nanoseconds / stepTime) - chargedSteps)
@@ -219,8 +219,8 @@ final class ProcedureRun {
         case .blocking(let command, _): return try perform(command)
         case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
             let listed = ListedKeys(pattern: pattern, kind: kind, database: database)
-            let (next, keys) = try page(of: listed, after: cursor, count: scanPace.count(at: cursor, asked: count))
-            scanPace.found(keys.count, next: next)
+            let (next, keys) = try page(of: listed, after: cursor, count: scanPageSizer.count(at: cursor, asked: count))
+            scanPageSizer.found(keys.count, next: next)
             return form.reply(to: .page(next: next, keys: keys))
         case .keyspace(.keys(let pattern), let database, _): return .strings(try allKeys(pattern, in: database))
         case .keyspace(.count, let database, _): return .integer(try sizes()[database] ?? 0)
@@ -331,7 +331,7 @@ final class ProcedureRun {
     private func begin(_ command: Command) throws(RequestError) {
         guard let keys else {
             rows.time = try reading { try source.fetched?.time(for: command) } ?? time
-            return try reading { try found.findPatternKeys(of: command, on: rows, engine.interpreter) }
+            return try reading { try found.prefetchPatternKeys(of: command, on: rows, engine.interpreter) }
         }
         func isHere(_ key: [UInt8]) -> Bool { keys.contains { $0.contains(key) } }
         if case .one(let key) = command.keys, isHere(key) { return }
@@ -352,14 +352,14 @@ final class ProcedureRun {
     }
 
     /// Answers a query from the table, ignoring this run's staged changes.
-    private func answerOfAll(_ query: Query) throws(RequestError) -> Outcome {
+    private func answerFromTable(_ query: Query) throws(RequestError) -> Outcome {
         try begin(.query(query))
         return try reading { try source.answer(query) }
     }
 
     /// How many keys each database has.
     private func sizes() throws(RequestError) -> [Database: Int64] {
-        guard case .integers(let stored) = try answerOfAll(.databaseSizes) else { throw .notAllowed }
+        guard case .integers(let stored) = try answerFromTable(.databaseSizes) else { throw .notAllowed }
         var sizes: [Database: Int64] = [:]
         for (number, size) in stored.enumerated() {
             guard let database = Database(Int64(number)) else { break }
@@ -372,7 +372,7 @@ final class ProcedureRun {
     private func page(of listed: ListedKeys, after cursor: UInt64, count: Int) throws(RequestError) -> (next: UInt64, keys: [[UInt8]]) {
         let scan = Query.scan(after: cursor, count: count, pattern: listed.pattern, kind: listed.kind, in: listed.database)
         let isEmptied = rows.isCleared || emptied[listed.database] != nil
-        guard case .page(let next, let stored) = isEmptied ? .page(next: 0, keys: []) : try answerOfAll(scan) else {
+        guard case .page(let next, let stored) = isEmptied ? .page(next: 0, keys: []) : try answerFromTable(scan) else {
             throw .notAllowed
         }
         return (next, try reading { try listed.page(stored, isLast: next == 0, in: rows, over: found) })
@@ -394,7 +394,7 @@ final class ProcedureRun {
 
     /// Returns a random key from the table. If this run deleted that key, or the table has none, it picks one of the first remaining keys.
     private func randomKey(seed: UInt64, in database: Database) throws(RequestError) -> [UInt8]? {
-        if case .value(let name?) = try answerOfAll(.randomKey(seed: seed, in: database)),
+        if case .value(let name?) = try answerFromTable(.randomKey(seed: seed, in: database)),
             try reading({ try rows.state(of: database.stored(name)) }) != nil
         {
             return name
@@ -424,7 +424,7 @@ final class ProcedureRun {
         let call = try Script.Call(function: arguments)
         let name = String(decoding: call.name, as: UTF8.self).lowercased()
         guard case .values(let libraries) = try reading({ try source.answer(.libraries) }) else { throw .notAllowed }
-        try reading { try source.budgeted?.chargeLuaSteps(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.bytesOfStep) }
+        try reading { try source.budgeted?.chargeLuaSteps(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.inputBytesPerStep) }
         for library in libraries.lazy.compactMap({ $0.flatMap { try? FunctionLibrary(bytes: $0) } }) {
             guard let function = library.functions.first(where: { String(decoding: $0.name, as: UTF8.self).lowercased() == name }) else {
                 continue
@@ -450,8 +450,8 @@ extension ProcedureRun: ScriptCaller {
         // Time spent waiting for other nodes does not count as running time.
         let elapsed = engine.thread.now - startedAt - (keys == nil ? source.fetched?.waitedTime ?? .zero : .zero)
         if keys == nil, source.hasGuessed {
-            guessesSince = guessesSince ?? elapsed
-            if elapsed - (guessesSince ?? elapsed) > Self.dryRunTimeMax { isUnavailable = true }
+            firstGuessAt = firstGuessAt ?? elapsed
+            if elapsed - (firstGuessAt ?? elapsed) > Self.dryRunTimeMax { isUnavailable = true }
         }
         guard stopReason == nil, !isUnavailable, !needsOtherShard, charge(steps, after: elapsed) else { return true }
         if engine.killCount.load(ordering: .relaxed) != killCount {
@@ -473,7 +473,7 @@ extension ProcedureRun: ScriptCaller {
     func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply {
         do throws(RequestError) {
             // Check here too: Lua checks only every thousand steps, and many of those may be calls.
-            guard !shouldStop(after: Self.requestSteps + arguments.byteCount / Self.bytesOfStep) else { throw .unavailable }
+            guard !shouldStop(after: Self.requestSteps + arguments.byteCount / Self.inputBytesPerStep) else { throw .unavailable }
             return try call(arguments, version)
         } catch {
             return .error(error.text)
@@ -493,7 +493,7 @@ extension ProcedureRun: ScriptCaller {
             wasDenied = true
             throw denial
         }
-        if procedure.notes.contains(.calls), answer.calls.count < Self.shownBytesMax {
+        if procedure.notes.contains(.calls), answer.calls.count < Self.monitorBytesMax {
             answer.calls += "\(engine.commands.monitorLine(of: arguments, in: database))\n".utf8
         }
         return try perform(role, arguments, version)

@@ -16,7 +16,7 @@ package enum Command: Hashable, Sendable {
 
     /// Whether the command must wait until its group reaches feature level 4. `keyCounts` is exempt, since the shard's client can fall back
     /// on an older query.
-    package var awaitsFourthLevel: Bool { neededLevel >= 4 && self != .query(.keyCounts) }
+    package var mustWaitForLevel4: Bool { neededLevel >= 4 && self != .query(.keyCounts) }
 
     package var keys: CommandKeys {
         switch self {

@@ -2,7 +2,7 @@ package import DecreeCommands
 import DecreeRows
 
 /// Fixes, from feature level 3 on, two writes in which release 0.2.0 differs from Redis: reading a consumer's pending entries counts as a
-/// redelivery (`GroupRead.countsRedelivery`), and `KEEPTTL` keeps the TTL of a collection (`SetString.keepingAnyTTL`).
+/// redelivery (`GroupRead.countsRedelivery`), and `KEEPTTL` keeps the TTL of a collection (`SetString.keepingCollectionTTL`).
 ///
 /// Clients never request the fixed behavior. The leader rewrites their commands, since only it knows the level for certain: the client's
 /// node may have no replica of the shard, or may run release 0.2.0.
@@ -21,7 +21,7 @@ package enum Corrections {
 
     /// Corrects an encoded `SessionCommand` in place.
     package static func apply(to bytes: inout [UInt8], atLevel level: UInt16) {
-        guard level >= neededLevel, mayNeedOne(bytes), let command = try? SessionCommand(bytes: bytes),
+        guard level >= neededLevel, mayNeedCorrection(bytes), let command = try? SessionCommand(bytes: bytes),
             let mutation = replacement(of: command.mutation)
         else { return }
         bytes =
@@ -32,7 +32,7 @@ package enum Corrections {
     }
 
     /// A cheap check that avoids decoding most commands. The offsets are those of `SessionCommand`'s byte form.
-    private static func mayNeedOne(_ bytes: [UInt8]) -> Bool {
+    private static func mayNeedCorrection(_ bytes: [UInt8]) -> Bool {
         guard bytes.count > 3 else { return false }
         guard !SessionCommand.hasLongKey(bytes) else { return true }
         let rest = bytes.dropFirst(36 + (Int(bytes[2]) << 8 | Int(bytes[3])))
@@ -47,7 +47,7 @@ package enum Corrections {
 
     /// Returns the corrected operation, or nil if the write needs no correction.
     private static func replacement(of write: AnyWrite) -> (any WriteOperation)? {
-        if write.code.number == SetString.kindWithTTL { return (write.operation as? SetString)?.keepingAnyTTL }
+        if write.code.number == SetString.kindWithTTL { return (write.operation as? SetString)?.keepingCollectionTTL }
         guard write.code.number == GroupRead.number, var read = write.operation as? GroupRead, read.readsPending else { return nil }
         read.countsRedelivery = true
         return read

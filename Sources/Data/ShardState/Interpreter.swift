@@ -12,7 +12,7 @@ package struct Interpreter: Hashable, Sendable {
     private let valueBytesMax: Int
     // Replicas of earlier releases must get the same result from any entry that they can read. So each entry says which rules apply to it
     // (docs/internals/sizes.md). These three properties change only while an entry is applied.
-    private var isSecondLevel: Bool = false
+    private var isBelowLevel3: Bool = false
     private var rules: EntryRules = .newest
     private var answerBytesMax: Int = .max
 
@@ -32,7 +32,7 @@ package struct Interpreter: Hashable, Sendable {
 
     /// Adopts the rules and limits of `command`'s entry. Nil restores the defaults.
     mutating func followRules(of command: SessionCommand?) {
-        isSecondLevel = command.map { $0.answerBytesMax == nil && SessionCommand.hasAnswerLimit(kind: $0.mutation.kind) } ?? false
+        isBelowLevel3 = command.map { $0.answerBytesMax == nil && SessionCommand.hasAnswerLimit(kind: $0.mutation.kind) } ?? false
         rules = command?.rules ?? .newest
         answerBytesMax = command?.answerBytesMax.map(Int.init) ?? .max
     }
@@ -47,7 +47,7 @@ package struct Interpreter: Hashable, Sendable {
     mutating func noteArrival(of mutation: Mutation) {
         guard transfers.all.count > 1, transfers.isMerging else { return }
         let whole: Mutation = if case .twoPhase(.prepare(let request)) = mutation { .transaction(request.transaction) } else { mutation }
-        if whole.isFlush { transfers.callOffMergedCopies() }
+        if whole.isFlush { transfers.cancelIncomingMergeCopies() }
     }
 
     /// Runs a whole command in one step. A transaction that exceeds `limit` changes no row, and throws `TooMuchWork`.
@@ -63,7 +63,7 @@ package struct Interpreter: Hashable, Sendable {
 
     private mutating func perform(_ mutation: Mutation, slot: UInt64, on rows: inout some Rows, limit: WorkLimit?) throws -> Outcome {
         switch mutation {
-        case .write(let write) where !isSecondLevel && write.mayAnswerManyElements:
+        case .write(let write) where !isBelowLevel3 && write.mayAnswerManyElements:
             let budget = AnswerBudget(byteCount: answerBytesMax)
             return try commitIfAnswerFits(to: &rows, slot: slot) { try perform(write, slot: slot, on: &$0, budget: budget) } ?? .done
         case .write(let write): return try perform(write, slot: slot, on: &rows)
@@ -111,7 +111,7 @@ package struct Interpreter: Hashable, Sendable {
 
     package func context(slot: UInt64 = 0, now: UInt64, budget: AnswerBudget = .unlimited) -> OperationContext {
         var context = OperationContext(
-            slot: slot, now: now, valueBytesMax: valueBytesMax, isSecondLevel: isSecondLevel, rules: rules, answerBytesMax: answerBytesMax)
+            slot: slot, now: now, valueBytesMax: valueBytesMax, isBelowLevel3: isBelowLevel3, rules: rules, answerBytesMax: answerBytesMax)
         // Earlier releases build the whole answer, and the work that they count for it decides what the entry does.
         if rules >= .fifth { context.budget = budget }
         return context
@@ -143,7 +143,7 @@ package struct Interpreter: Hashable, Sendable {
         for key in keys {
             if let state = try rows.state(of: key) {
                 // In a hash, only some fields may have expired. If expired fields remain, the row stays due for removal.
-                guard state.kind == .hash, try limit == nil || rows.leaveFewDueFields(of: key, &progress, slot: slot) else { continue }
+                guard state.kind == .hash, try limit == nil || rows.drainDueFields(of: key, &progress, slot: slot) else { continue }
                 try rows.removeDueFields(of: key, slot: slot)
             } else {
                 _ = try rows.remove(key)
@@ -174,13 +174,13 @@ package struct Interpreter: Hashable, Sendable {
         switch query {
         case .get(let key): .value(try rows.value(of: key))
         case .read(let read): try read.answer(from: rows, in: context(now: max(time, rows.time), budget: budget))
-        default: try answerOfShard(query, from: rows, at: time, budget)
+        default: try answerShardQuery(query, from: rows, at: time, budget)
         }
     }
 
     /// Answers queries other than reads of named keys. It is not inlined, so that those reads avoid its runtime lookup of the `Keyspace`
     /// type.
-    @inline(never) private func answerOfShard(_ query: Query, from rows: some ReadableRows, at time: UInt64, _ budget: AnswerBudget) throws
+    @inline(never) private func answerShardQuery(_ query: Query, from rows: some ReadableRows, at time: UInt64, _ budget: AnswerBudget) throws
         -> Outcome
     {
         switch query {
@@ -209,7 +209,7 @@ package struct Interpreter: Hashable, Sendable {
     }
 
     private func keyspace<Base>(_ rows: Base) -> Keyspace<Base> {
-        Keyspace(rows: rows, transfers: transfers, isSecondLevel: isSecondLevel, rules: rules)
+        Keyspace(rows: rows, transfers: transfers, isBelowLevel3: isBelowLevel3, rules: rules)
     }
 
     static func row(of key: Key, in rows: some ReadableRows, withOrder: Bool = true) throws -> Outcome {
@@ -233,11 +233,11 @@ package struct Interpreter: Hashable, Sendable {
 
     private mutating func perform(_ transaction: Transaction, slot: UInt64, on rows: inout some Rows, limit: WorkLimit?) throws -> Outcome {
         let preconditions = transaction.preconditions
-        guard try holds(transaction.conditions, in: rows), try transaction.findsExpected(in: rows) else {
+        guard try holds(transaction.conditions, in: rows), try transaction.matchesExpectedRows(in: rows) else {
             return preconditions == nil ? .transaction(nil) : .failed(.outOfOrder)
         }
         if let preconditions, try !holds(preconditions, transaction.expected, in: rows) { return .failed(.outOfOrder) }
-        if !isSecondLevel, transaction.isPipelinedRead {
+        if !isBelowLevel3, transaction.isPipelinedRead {
             return try answer(pipelined: transaction, from: StagedRows(over: rows, limit: limit))
         }
         let (outcome, changes) = try stage(transaction, slot: slot, over: rows, limit: limit)
@@ -248,7 +248,7 @@ package struct Interpreter: Hashable, Sendable {
     /// Checks the conditions of this shard's part of a cross-shard transaction, and computes its results. Changes nothing.
     func vote(on part: Transaction, of command: SessionCommand, slot: UInt64, over rows: some Rows) throws -> Vote {
         guard try holds(part.conditions, in: rows) else { return .refused(.transaction(nil)) }
-        guard try part.findsExpected(in: rows),
+        guard try part.matchesExpectedRows(in: rows),
             try part.preconditions.map({ try holds($0, part.expected, in: rows) }) ?? true
         else { return .conflict }
         if part.reply != nil { return .prepared(slot: slot, outcomes: []) }
@@ -259,7 +259,7 @@ package struct Interpreter: Hashable, Sendable {
         do {
             let (outcome, _) = try copy.stage(
                 part, slot: slot, over: rows,
-                limit: isShort ? command.workMax.map { WorkLimit(Int($0)) } : command.makeLimitOfUndividedWork())
+                limit: isShort ? command.workMax.map { WorkLimit(Int($0)) } : command.makeSingleStepWorkLimit())
             guard case .transaction(let outcomes?) = outcome else { return .refused(outcome) }
             return .prepared(slot: slot, outcomes: outcomes)
         } catch is TooMuchWork {
@@ -321,7 +321,7 @@ package struct Interpreter: Hashable, Sendable {
     }
 
     private func answer(_ transaction: Transaction, from rows: some ReadableRows, at time: UInt64) throws -> Outcome {
-        guard try holds(transaction.conditions, in: rows), try transaction.findsExpected(in: rows) else {
+        guard try holds(transaction.conditions, in: rows), try transaction.matchesExpectedRows(in: rows) else {
             return .transaction(nil)
         }
         var answers = TransactionAnswers(bytesMax: Transaction.readBytesMax, rules: rules)

@@ -5,7 +5,7 @@ import DecreeRows
 struct Keyspace<Base: ReadableRows> {
     let rows: Base
     let transfers: KeyTransfers
-    let isSecondLevel: Bool
+    let isBelowLevel3: Bool
     let rules: EntryRules
 
     func size(of database: Database) throws -> Int64 { try transfers.size(.keys, in: database, of: rows) }
@@ -99,6 +99,6 @@ struct Keyspace<Base: ReadableRows> {
     /// The key as the client sees it. Release 0.2.0 returns the keys of database 0 in their stored form, and its replicas keep those
     /// outcomes. So its entries must still give the same result.
     private func name(of key: [UInt8], in database: Database?) -> [UInt8] {
-        database == nil || database == .first && isSecondLevel ? key : Database.name(of: key)
+        database == nil || database == .first && isBelowLevel3 ? key : Database.name(of: key)
     }
 }

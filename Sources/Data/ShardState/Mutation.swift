@@ -157,7 +157,7 @@ package enum Mutation: Sendable {
     }
 
     /// Whether it is a flush, or prepares one.
-    package var bringsFlush: Bool {
+    package var isOrPreparesFlush: Bool {
         if case .twoPhase(.prepare(let prepare)) = self { Mutation.transaction(prepare.transaction).isFlush } else { isFlush }
     }
 

@@ -25,12 +25,12 @@ struct RandomKey {
         // Clamp to SQLite's maximum row id. The stored number may be larger if it was corrupted on disk.
         let end = min(rows.largestID, UInt64(Int64.max) - 1) + 1
         for _ in 0..<Self.drawsMax {
-            guard let id = drawnID(below: end) else { return nil }
+            guard let id = randomCandidateID(below: end) else { return nil }
             let next = try rows.keys(after: id - 1, limit: 1, onlyIn: database).first
             if let next, next.id == id { return next.key }
             leaveOut(id..<min(next?.id ?? end, end))
         }
-        guard let id = drawnID(below: end) else { return nil }
+        guard let id = randomCandidateID(below: end) else { return nil }
         let index = random.number(below: Self.drawsMax)
         let neighbours = try rows.keys(after: id - 1, limit: index + 1, onlyIn: database)
         if neighbours.count > index { return neighbours[index].key }
@@ -40,7 +40,7 @@ struct RandomKey {
     }
 
     /// Returns a random id outside the known gaps, or nil if there is none.
-    private mutating func drawnID(below end: UInt64) -> UInt64? {
+    private mutating func randomCandidateID(below end: UInt64) -> UInt64? {
         let count = end - 1 - gaps.reduce(0) { $0 + UInt64($1.count) }
         guard count > 0 else { return nil }
         var id = 1 + random.number(below: count)

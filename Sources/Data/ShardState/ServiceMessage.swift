@@ -72,7 +72,7 @@ extension ServiceMessage {
     }
 
     /// The largest answer that a node of release 0.2.0 accepts.
-    package static let earlierAnswerBytesMax: Int = 15 << 20
+    package static let legacyAnswerBytesMax: Int = 15 << 20
 
     /// The replacement message for a node below feature level 3, which would close the stream on an unknown outcome. Such a node may have
     /// no replica of the shard, so it does not hold the group's level down. Nil means to send nothing: the node asks again, and handles a
@@ -86,7 +86,7 @@ extension ServiceMessage {
         // The answer to `count` tells the coordinator that the shard does not take part in transactions yet.
         case .query(let token, .part, _): .query(token: token, .count)
         case .answer(let token, .failed(.locked)): .queryRefused(token: token, .notLeader(nil))
-        case .answer(let token, let outcome) where outcome.byteCount > Self.earlierAnswerBytesMax:
+        case .answer(let token, let outcome) where outcome.byteCount > Self.legacyAnswerBytesMax:
             .answerTooLarge(token: token, byteCount: UInt64(outcome.byteCount))
         default: self
         }

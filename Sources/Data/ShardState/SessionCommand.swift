@@ -52,7 +52,7 @@ package struct SessionCommand: Hashable, Sendable {
 
     /// Returns the work limit for a transaction that can't run in steps, and so blocks all other keys of the shard. With the usual
     /// `workMax` it is 1.5 million units. Nil below feature level 7.
-    func makeLimitOfUndividedWork() -> WorkLimit? {
+    func makeSingleStepWorkLimit() -> WorkLimit? {
         rules >= .seventh ? workMax.map { WorkLimit(64 * Int($0), countsWholeStrings: false, countsKeptBytes: true) } : nil
     }
 

@@ -9,14 +9,14 @@ package struct SnapshotRequest: Hashable, Sendable {
     /// The feature level that the requester's program supports. It can't read a file from a program that supports a higher one.
     package let supportedLevel: UInt16
     /// Whether the requester is a witness, which needs no rows, only the slot at which its log begins.
-    package let isOfWitness: Bool
+    package let isFromWitness: Bool
 
-    package init(atLeast: UInt64, slot: UInt64, offset: UInt64, supportedLevel: UInt16, isOfWitness: Bool = false) {
+    package init(atLeast: UInt64, slot: UInt64, offset: UInt64, supportedLevel: UInt16, isFromWitness: Bool = false) {
         self.atLeast = atLeast
         self.slot = slot
         self.offset = offset
         self.supportedLevel = supportedLevel
-        self.isOfWitness = isOfWitness
+        self.isFromWitness = isFromWitness
     }
 }
 

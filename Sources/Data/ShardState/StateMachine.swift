@@ -10,8 +10,8 @@ package struct StateMachine: Hashable, Sendable {
     package static let valueBytesMax: Int = 512 << 20
     /// A step may spend this multiple of its `workMax` on waiting commands, since they would have shared a batch had they not been
     /// deferred.
-    private static let waitingShare: Int = 4
-    private static let preparedBytesOfUnit: Int = 4
+    private static let waitingWorkFactor: Int = 4
+    private static let prepareBytesPerWorkUnit: Int = 4
 
     package private(set) var sessions: Sessions
     package private(set) var deferred: DeferredCommands
@@ -97,7 +97,7 @@ package struct StateMachine: Hashable, Sendable {
         if case .resetClock = command.mutation { return deferClockReset(command, slot: slot, at: time) }
         guard !deferred.isIdle else { return nil }
         let readWriteSet = ReadWriteSet(.mutation(command.mutation))
-        let followsWaiter = deferred.holdsPredecessor(of: command)
+        let followsWaiter = deferred.isPredecessorBlocked(of: command)
         guard followsWaiter || deferred.overlap(readWriteSet) && interpreter.serves(command.mutation, rules: command.rules) else {
             return nil
         }
@@ -151,7 +151,7 @@ package struct StateMachine: Hashable, Sendable {
             guard let keys = transfers[command.link]?.keys, deferred.use(keys) else { return nil }
             return deferred.parts.stall(keys) ? .undecided : .locked
         // A running flush would delete the copied rows, and a command that lists keys must not see their count change.
-        case .merge(_, .prepare), .merge(_, .clear), .merge(_, .put): return deferred.useWholeDatabase ? .locked : nil
+        case .merge(_, .prepare), .merge(_, .clear), .merge(_, .put): return deferred.isWholeDatabaseInUse ? .locked : nil
         // A copy would mix expiry times from before and after the reset.
         case .begin, .merge(_, .begin), .prepare: return deferred.hasClockReset ? .locked : nil
         default: return nil
@@ -180,7 +180,7 @@ package struct StateMachine: Hashable, Sendable {
         _ shared: SharedWrites, of command: SessionCommand, slot: UInt64, on rows: inout Base,
         report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
-        if deferred.holdsPredecessor(of: command) {
+        if deferred.isPredecessorBlocked(of: command) {
             guard !deferred.isFull else { return .failed(.outOfOrder) }
             let outcomes = [Outcome](repeating: .failed(.deferred), count: shared.writes.count)
             deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: rows.time, outcomes: outcomes)))
@@ -286,7 +286,7 @@ package struct StateMachine: Hashable, Sendable {
             deferred.clockWasReset(by: finishedReset, to: rows.time)
             interpreter.wasClockReset = true
         }
-        workLeft = Self.waitingShare * workMax
+        workLeft = Self.waitingWorkFactor * workMax
         try deferred.beginWaiting { next, parts, blockers in
             guard workLeft > 0 else { return nil }
             if let shared = next.sharedWrites {
@@ -298,7 +298,7 @@ package struct StateMachine: Hashable, Sendable {
             }
             if parts.stall(next.readWriteSet) { return try finish(next, with: .failed(.undecided)) }
             guard case .twoPhase(let step) = next.command.mutation else { return try turn(&next) }
-            workLeft -= Work.lookUp + Work.write + step.byteCount / Self.preparedBytesOfUnit
+            workLeft -= Work.lookUp + Work.write + step.byteCount / Self.prepareBytesPerWorkUnit
             let participant = Participant(step: step, command: next.command, slot: slot)
             return try finish(next, with: try participant.acquire(next.readWriteSet, in: &parts, interpreter, rows).outcome)
         }

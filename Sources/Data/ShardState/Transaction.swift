@@ -66,7 +66,7 @@ package struct Transaction: Hashable, Sendable {
         return named.isEmpty ? .none : .several(named)
     }
 
-    func findsExpected(in rows: some ReadableRows) throws -> Bool {
+    func matchesExpectedRows(in rows: some ReadableRows) throws -> Bool {
         for row in expected where try !row.holds(in: rows) { return false }
         return true
     }

@@ -243,7 +243,7 @@ package final class FileLayer {
         }
         if operation == SQLITE_FCNTL_CKPT_DONE { indexChecker?.endCheckpoint() }
         if operation == SQLITE_FCNTL_COMMIT_PHASETWO {
-            guard !hasLostCommit else { return SQLiteError.unforeseenCall }
+            guard !hasLostCommit else { return SQLiteError.unsupportedCall }
             checker?.recordCommit()
         }
         return base.pointee.xFileControl(file, operation, argument)

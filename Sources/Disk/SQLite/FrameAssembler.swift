@@ -42,7 +42,7 @@ struct FrameAssembler {
         while done < bytes.count {
             let (index, start) =
                 offset + done < LogLayout.headerBytes ? (PartialFrame.logHeader, offset + done) : LogLayout.position(at: offset + done)
-            var code = passOnChanges(except: index, to: receive)
+            var code = forwardRewrittenPages(except: index, to: receive)
             guard code == SQLITE_OK else { return code }
             let part = part(at: index)
             done += part.add(UnsafeRawBufferPointer(rebasing: bytes[done...]), at: start)
@@ -54,7 +54,7 @@ struct FrameAssembler {
 
     /// Forwards all pending bytes. Call it before SQLite reads, measures, truncates or syncs the log.
     mutating func flush(to receive: Receiver) -> Int32 {
-        var code = passOnChanges(except: nil, to: receive)
+        var code = forwardRewrittenPages(except: nil, to: receive)
         for part in parts {
             for range in part.ranges where code == SQLITE_OK { code = part.pass(range, as: .fragment, isDue: false, to: receive) }
         }
@@ -67,7 +67,7 @@ struct FrameAssembler {
             reset(frameCount: 0)
             return part.pass(part.whole, as: .logHeader, isDue: true, to: receive)
         }
-        if hasCommitted, part.index < end ?? 0 { return passOnCorrection(part, to: receive) }
+        if hasCommitted, part.index < end ?? 0 { return forwardChecksumCorrection(part, to: receive) }
         while let next = parts.first(where: { $0.isWhole && $0.index <= end ?? $0.index }) {
             // Remove it even if the write fails, since SQLite then treats the frame as unwritten.
             remove(next)
@@ -80,15 +80,15 @@ struct FrameAssembler {
     }
 
     /// Forwards a corrected checksum immediately, since SQLite may make no further call before it shows the commit to readers.
-    private mutating func passOnCorrection(_ part: PartialFrame, to receive: Receiver) -> Int32 {
-        guard part.ranges.allSatisfy({ $0.upperBound <= LogLayout.frameHeaderBytes }) else { return SQLiteError.unforeseenCall }
+    private mutating func forwardChecksumCorrection(_ part: PartialFrame, to receive: Receiver) -> Int32 {
+        guard part.ranges.allSatisfy({ $0.upperBound <= LogLayout.frameHeaderBytes }) else { return SQLiteError.unsupportedCall }
         remove(part)
         return part.pass(part.ranges[0], as: .fragment, isDue: true, to: receive)
     }
 
     /// Forwards rewritten pages of earlier frames. Such a frame may still get a new header, as after a rollback to a savepoint. Only when
     /// SQLite moves on to another frame is it certain that just the page changed.
-    private mutating func passOnChanges(except current: Int?, to receive: Receiver) -> Int32 {
+    private mutating func forwardRewrittenPages(except current: Int?, to receive: Receiver) -> Int32 {
         while let part = parts.first(where: { $0.index != current && $0.index < end ?? 0 && $0.hasOnlyPage }) {
             let code = part.pass(PartialFrame.page, as: .page(ofFrame: part.index), isDue: false, to: receive)
             guard code == SQLITE_OK else { return code }

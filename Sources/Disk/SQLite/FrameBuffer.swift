@@ -8,7 +8,7 @@ struct FrameBuffer {
     typealias Write = (UnsafeRawBufferPointer, _ offset: Int64) -> Int32
 
     /// SQLite's own VFS writes less than 128 KiB per call.
-    private static let gatheredBytesMax: Int = 60 << 10
+    private static let bufferedBytesMax: Int = 60 << 10
 
     private var bytes: [UInt8] = []
     private var start: Int64 = 0
@@ -22,7 +22,7 @@ struct FrameBuffer {
             start = offset
         }
         bytes.append(contentsOf: chunk)
-        guard isDue || bytes.count >= Self.gatheredBytesMax else { return SQLITE_OK }
+        guard isDue || bytes.count >= Self.bufferedBytesMax else { return SQLITE_OK }
         let code = flush(write)
         // A failed commit must not reach the file later.
         if code != SQLITE_OK { bytes.removeLast(chunk.count) }

@@ -10,12 +10,12 @@ package enum FreeMemory {
 
     /// Schedules one `malloc_trim`, which walks the whole heap, and so covers everything that is freed at about the same time. It blocks
     /// other threads' allocations for 10 ms or more, so it waits until the process is nearly idle.
-    package static func giveBackSoon() {
+    package static func scheduleTrim() {
         guard !isPlanned.exchange(true, ordering: .relaxed) else { return }
-        DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(9)) { giveBack(after: Lull(cpuTime: cpuTime)) }
+        DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(9)) { giveBack(after: IdleWait(cpuTime: cpuTime)) }
     }
 
-    private static func giveBack(after lull: Lull) {
+    private static func giveBack(after lull: IdleWait) {
         DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(1)) {
             if let later = lull.waiting(afterSecondWith: cpuTime) { return giveBack(after: later) }
             isPlanned.store(false, ordering: .relaxed)
@@ -31,7 +31,7 @@ package enum FreeMemory {
 }
 
 /// Waits for a second in which the process uses little CPU time. Under sustained load it gives up after ten minutes.
-package struct Lull: Sendable {
+package struct IdleWait: Sendable {
     private static let busyTime = Duration.milliseconds(100)
 
     private let cpuTime: Duration
@@ -43,7 +43,7 @@ package struct Lull: Sendable {
     }
 
     /// Returns the remaining wait, or nil if it is over. `now` is the process's total CPU time.
-    package func waiting(afterSecondWith now: Duration) -> Lull? {
-        now - cpuTime < Self.busyTime || secondsLeft <= 1 ? nil : Lull(cpuTime: now, secondsLeft: secondsLeft - 1)
+    package func waiting(afterSecondWith now: Duration) -> IdleWait? {
+        now - cpuTime < Self.busyTime || secondsLeft <= 1 ? nil : IdleWait(cpuTime: now, secondsLeft: secondsLeft - 1)
     }
 }

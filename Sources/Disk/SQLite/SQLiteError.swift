@@ -19,7 +19,7 @@ struct SQLiteError: CustomStringConvertible {
     static let indexMismatch = SQLITE_IOERR | 27 << 8
     /// `SQLITE_IOERR_CONVPATH`, which SQLite uses only on Windows. SQLite made a call that `FileLayer` does not support, which does not
     /// imply that the files are damaged.
-    static let unforeseenCall = SQLITE_IOERR | 26 << 8
+    static let unsupportedCall = SQLITE_IOERR | 26 << 8
     /// `SQLITE_IOERR_CORRUPTFS`: the disk can't read a sector. A statement reports that as `SQLITE_CORRUPT`, and other calls do not.
     private static let badSector = SQLITE_IOERR | 33 << 8
 
@@ -35,7 +35,7 @@ struct SQLiteError: CustomStringConvertible {
             switch code {
             case Self.pageMismatch: "a page does not match its sum"
             case Self.indexMismatch: "its -shm does not match its -wal, and is made again when the file is next opened"
-            case Self.unforeseenCall: "this system's SQLite \(SQLiteLibrary.version) uses its files in a way that this decree does not know"
+            case Self.unsupportedCall: "this system's SQLite \(SQLiteLibrary.version) uses its files in a way that this decree does not know"
             default: message
             }
     }
@@ -59,7 +59,7 @@ struct SQLiteError: CustomStringConvertible {
     }
 
     /// Whether a view or index that a user added may be the cause: one that needs a newer SQLite, or a function that only the shell has.
-    var mayBeOfAddition: Bool { ["malformed database schema", "unknown function", "no such collation"].contains(where: message.hasPrefix) }
+    var mayBeFromUserSchemaObject: Bool { ["malformed database schema", "unknown function", "no such collation"].contains(where: message.hasPrefix) }
 
     /// Whether SQLite may have failed to create a file. It then retries read-only, and so loses the original cause.
     var mayBeFailedCreation: Bool { code & 0xFF == SQLITE_CANTOPEN || code & 0xFF == SQLITE_READONLY }
@@ -72,7 +72,7 @@ struct SQLiteError: CustomStringConvertible {
         case SQLITE_IOERR where code == Self.pageMismatch || code == Self.badSector: .damaged
         // All statements are our own, and fit the tables that the migrations made. If one fails like this, the file is damaged.
         case SQLITE_CONSTRAINT, SQLITE_MISMATCH: .damaged
-        case SQLITE_ERROR: isOfChangedSchema ? .damaged : .other
+        case SQLITE_ERROR: indicatesChangedSchema ? .damaged : .other
         case SQLITE_IOERR, SQLITE_CANTOPEN, SQLITE_READONLY, SQLITE_PERM, SQLITE_AUTH: .inputOutput
         default: .other
         }
@@ -81,7 +81,7 @@ struct SQLiteError: CustomStringConvertible {
     /// Whether a `SQLITE_ERROR` means that the schema was changed. That code also covers missing library features, limits, and a user's
     /// view that blocks a migration, so only the message can tell. An unknown message does not count as damage, since a damaged table is
     /// deleted.
-    private var isOfChangedSchema: Bool {
+    private var indicatesChangedSchema: Bool {
         let starts: [String] = [
             "no such table", "no such column", "no such index", "no such view", "no such collation", "ambiguous column", "unknown function",
             "no query solution", "ON CONFLICT clause does not match", "cannot join using column", "unsupported file format",

@@ -26,15 +26,15 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
     package let kind: Kind
     package let description: String
     /// Whether a ledger's pages or rows are damaged. Unlike a lost or outdated ledger, such a ledger may be repairable.
-    package private(set) var isOfLedgerPages = false
+    package private(set) var isLedgerPageDamage = false
     /// Whether the lack of space was detected in advance, so that no write failed.
-    package private(set) var isForeseen = false
+    package private(set) var wasDetectedInAdvance = false
 
     /// The description without the advice, which follows a semicolon.
     package var cause: Substring { description.prefix { $0 != ";" } }
 
     /// Whether the error is about a file's contents, as opposed to a permission, a lock or a newer version.
-    package var isOfContents: Bool { kind == .damaged || kind == .foreign }
+    package var isAboutContents: Bool { kind == .damaged || kind == .foreign }
 
     /// The advice that ends a message about the ledger at `path`, which may have lost what the replica promised or accepted.
     package static func mustNotVote(_ path: String) -> String {
@@ -51,7 +51,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
 
     package static func ledgerDamaged(_ path: String, _ problem: String) -> StorageError {
         var error: StorageError = .ledgerLost(path, problem)
-        error.isOfLedgerPages = true
+        error.isLedgerPageDamage = true
         return error
     }
 
@@ -59,7 +59,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
 
     package static func lacksSpace(toRepair path: String, byteCount: UInt64) -> StorageError {
         var error = StorageError(.full, "\(path) is damaged, and its repair needs \((byteCount >> 20) + 1) MiB more free space")
-        error.isForeseen = true
+        error.wasDetectedInAdvance = true
         return error
     }
 
@@ -93,14 +93,14 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case .full: self.init(.full, "\(path): no room on the disk; make room and start again")
         case .damaged:
             let advice = path.hasSuffix("ledger.sqlite") ? "; " + Self.mustNotVote(path) : ""
-            let hint = error.mayBeOfAddition ? " (if somebody has added a view or an index, first drop it with the same sqlite3)" : ""
+            let hint = error.mayBeFromUserSchemaObject ? " (if somebody has added a view or an index, first drop it with the same sqlite3)" : ""
             self.init(.damaged, "\(path) is damaged: \(error)\(hint)\(advice)")
-            isOfLedgerPages = !advice.isEmpty
+            isLedgerPageDamage = !advice.isEmpty
         // The failed connection deleted the companion files that it had created, so a few inodes may be free again.
         case .inputOutput where error.mayBeFailedCreation && Self.lacksInodes(beside: path):
             self.init(.full, "\(path): the disk has no room for more files (inodes); delete other files there and try again")
         case .inputOutput where error.code == SQLiteError.indexMismatch: self.init(.inputOutput, "\(path): \(error); start again")
-        case .inputOutput where error.code == SQLiteError.unforeseenCall:
+        case .inputOutput where error.code == SQLiteError.unsupportedCall:
             self.init(.inputOutput, "\(path): \(error); upgrade decree, or name a folder with another libsqlite3 in LD_LIBRARY_PATH")
         case .inputOutput: self.init(.inputOutput, "\(path): \(Self.causeAndAdvice(of: error)), then start again")
         case .other, .foreign, .inUse, .newerVersion, .interrupted: self.init(.other, "\(path): \(error)")

@@ -12,7 +12,7 @@ package struct Authority: Sendable {
         .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256, .rsaPssRsaeSha384,
         .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
     ]
-    private static let signaturesOfCertificates: [Certificate.SignatureAlgorithm] = [
+    private static let certificateSignatures: [Certificate.SignatureAlgorithm] = [
         .ecdsaWithSHA256, .ecdsaWithSHA384, .ecdsaWithSHA512, .ed25519, .sha1WithRSAEncryption, .sha256WithRSAEncryption,
         .sha384WithRSAEncryption, .sha512WithRSAEncryption,
     ]
@@ -23,13 +23,13 @@ package struct Authority: Sendable {
     private let certificates: [NIOSSLCertificate]
     let roots: [Certificate]
     /// Whether chains must be verified here, because a root is not self-signed. NIOSSL follows a chain only to a self-signed certificate.
-    let needsOwnCheck: Bool
+    let needsCustomVerification: Bool
 
     package init(_ certificates: [NIOSSLCertificate]) {
         let known = Self.last.withLock { $0?.certificates == certificates ? $0 : nil }
         let roots = known?.roots ?? certificates.compactMap(Certificate.init)
         (self.certificates, self.roots) = (certificates, roots)
-        needsOwnCheck = known?.needsOwnCheck ?? !Set(roots.map(\.subject)).isSuperset(of: roots.map(\.issuer))
+        needsCustomVerification = known?.needsCustomVerification ?? !Set(roots.map(\.subject)).isSuperset(of: roots.map(\.issuer))
         Self.last.withLock { [self] in $0 = self }
     }
 
@@ -40,7 +40,7 @@ package struct Authority: Sendable {
 
     /// Makes the TLS handler for the client side of a connection. NIOSSL checks the server's name.
     package func handler(_ context: NIOSSLContext, serverName: String?) throws -> any ChannelHandler {
-        guard needsOwnCheck else { return try NIOSSLClientHandler(context: context, serverHostname: serverName) }
+        guard needsCustomVerification else { return try NIOSSLClientHandler(context: context, serverHostname: serverName) }
         return try NIOSSLClientHandler(context: context, serverHostname: serverName) { chain, promise in
             verify(chain, promise) { (try? $0.get()) != nil }
         }
@@ -64,7 +64,7 @@ package struct Authority: Sendable {
         var verifier = Verifier<AnyPolicy>(rootCertificates: CertificateStore(roots)) {
             AnyPolicy {
                 RFC5280Policy()
-                NamesAndUses()
+                TLSExtensionsPolicy()
             }
         }
         switch await verifier.validate(leaf: leaf, intermediates: CertificateStore(chain.dropFirst())) {
@@ -102,10 +102,10 @@ package struct Authority: Sendable {
                 return "\(name) has expired, on \(certificate.notValidAfter.formatted(.iso8601))"
             }
             guard certificate.notValidBefore <= Date() else { return "\(name) is not valid yet: is a clock wrong?" }
-            guard roots.contains(certificate) || Self.signaturesOfCertificates.contains(certificate.signatureAlgorithm) else {
+            guard roots.contains(certificate) || Self.certificateSignatures.contains(certificate.signatureAlgorithm) else {
                 return "\(name) has a signature that nodes can't check, such as RSA-PSS: have it signed with ECDSA, Ed25519 or PKCS #1"
             }
-            let known = RFC5280Policy().verifyingCriticalExtensions + NamesAndUses().verifyingCriticalExtensions
+            let known = RFC5280Policy().verifyingCriticalExtensions + TLSExtensionsPolicy().verifyingCriticalExtensions
             if let unknown = certificate.extensions.first(where: { $0.critical && !known.contains($0.oid) }) {
                 return "\(name) has the critical extension \(unknown.oid), which nodes do not know: issue it without that mark"
             }
@@ -115,7 +115,7 @@ package struct Authority: Sendable {
 }
 
 /// A policy that accepts a critical subject alternative name, and a critical extended key usage if that allows TLS.
-private struct NamesAndUses: VerifierPolicy {
+private struct TLSExtensionsPolicy: VerifierPolicy {
     let verifyingCriticalExtensions: [ASN1ObjectIdentifier] = [.X509ExtensionID.subjectAlternativeName, .X509ExtensionID.extendedKeyUsage]
 
     func chainMeetsPolicyRequirements(chain: UnverifiedCertificateChain) -> PolicyEvaluationResult {

@@ -50,7 +50,7 @@ package struct CertificateMaker {
     package var remainingDays: Int { Int((certificate.notValidAfter.timeIntervalSince(now) / 86_400).rounded()) }
 
     /// Whether the private key matches the authority's certificate. If not, nothing that it signs would be accepted.
-    package var hasOwnKey: Bool { certificate.publicKey == Certificate.PublicKey(key.publicKey) }
+    package var keyMatchesCertificate: Bool { certificate.publicKey == Certificate.PublicKey(key.publicKey) }
 
     package func authority() throws -> Pair {
         Pair(certificate: try certificate.serializeAsPEM().pemString + "\n", key: key.pemRepresentation + "\n")

@@ -107,7 +107,7 @@ package struct DatagramOpener {
     private struct Key {
         let number: UInt32
         let key: SymmetricKey
-        var received = ReceivedCounters()
+        var received = ReplayWindow()
     }
 
     /// The last two keys. During a renewal, datagrams with the previous key are still in flight.
@@ -150,7 +150,7 @@ extension ByteBuffer {
 }
 
 /// A sliding window for replay detection. It tracks at least the newest 960 counters exactly, and treats all older ones as received.
-struct ReceivedCounters {
+struct ReplayWindow {
     private static let wordCount: UInt64 = 16
 
     /// A ring of bit masks, each for 64 counters.

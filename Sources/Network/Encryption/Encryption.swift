@@ -47,7 +47,7 @@ package final class Encryption: Sendable {
 
     package func refusalByClients(at host: String) -> String? { material.withLock { $0.files }.refusalByClients(at: host) }
 
-    package func readAgain() throws(EncryptionProblem) {
+    package func reloadFiles() throws(EncryptionProblem) {
         let new = try Material(CertificateFiles(folder: folder, node: node), settings)
         material.withLock { $0 = new }
     }
@@ -93,7 +93,7 @@ package final class Encryption: Sendable {
 
     package func handlerForClient() -> any ChannelHandler {
         let (context, authority): (NIOSSLContext, Authority) = material.withLock { ($0.fromClients, $0.files.authority) }
-        guard settings.clientsNeedCertificates, authority.needsOwnCheck else { return NIOSSLServerHandler(context: context) }
+        guard settings.clientsNeedCertificates, authority.needsCustomVerification else { return NIOSSLServerHandler(context: context) }
         return NIOSSLServerHandler(context: context) { chain, promise in authority.verify(chain, promise) { (try? $0.get()) != nil } }
     }
 

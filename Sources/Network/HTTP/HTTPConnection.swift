@@ -8,7 +8,7 @@ final class HTTPConnection: ChannelInboundHandler {
 
     private let state: HTTPServer.State
     private let respond: HTTPServer.Respond
-    private let bound: RequestBound
+    private let bound: RequestSizeLimiter
     /// Nil if the client needs no login.
     private var access: HTTPAccess?
     private var request: HTTPRequestHead?
@@ -21,7 +21,7 @@ final class HTTPConnection: ChannelInboundHandler {
 
     static func add(to channel: any Channel, _ state: HTTPServer.State, _ access: HTTPAccess?, respond: @escaping HTTPServer.Respond) throws
     {
-        let bound = RequestBound(bytesMax: state.limits.requestBytesMax)
+        let bound = RequestSizeLimiter(bytesMax: state.limits.requestBytesMax)
         let connection = HTTPConnection(state, bound, respond)
         connection.access = access
         if let encrypt = access?.encrypt {
@@ -33,7 +33,7 @@ final class HTTPConnection: ChannelInboundHandler {
         ])
     }
 
-    private init(_ state: HTTPServer.State, _ bound: RequestBound, _ respond: @escaping HTTPServer.Respond) {
+    private init(_ state: HTTPServer.State, _ bound: RequestSizeLimiter, _ respond: @escaping HTTPServer.Respond) {
         self.state = state
         self.respond = respond
         self.bound = bound
@@ -68,7 +68,7 @@ final class HTTPConnection: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         switch error {
-        case is RequestBound.Exceeded:
+        case is RequestSizeLimiter.Exceeded:
             end(context, with: .line("a request may have \(state.limits.requestBytesMax) bytes", status: 431))
         case is HTTPParserError: end(context, with: .line("this port speaks HTTP: send GET /", status: 400))
         default: context.close(promise: nil)
@@ -135,7 +135,7 @@ final class HTTPConnection: ChannelInboundHandler {
 }
 
 /// Limits the total bytes of a request and of the pipelined requests behind it.
-final class RequestBound: ChannelInboundHandler {
+final class RequestSizeLimiter: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 

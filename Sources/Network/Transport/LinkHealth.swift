@@ -15,18 +15,18 @@ package struct LinkHealth: Hashable, Sendable {
     }
 
     private let since: NIODeadline
-    private var lastSigns: [NIODeadline?]
+    private var lastActivity: [NIODeadline?]
 
     package init(since now: NIODeadline) {
         since = now
-        lastSigns = Way.allCases.map { _ in nil }
+        lastActivity = Way.allCases.map { _ in nil }
     }
 
-    package mutating func sign(on way: Way, at now: NIODeadline) { lastSigns[way.rawValue] = now }
+    package mutating func sign(on way: Way, at now: NIODeadline) { lastActivity[way.rawValue] = now }
 
     /// Whether anything got through within `limit`. For the first `limit` after the link's creation, this is always true.
     package func passes(_ way: Way, at now: NIODeadline, within limit: TimeAmount) -> Bool {
-        now - (lastSigns[way.rawValue] ?? since) <= limit
+        now - (lastActivity[way.rawValue] ?? since) <= limit
     }
 
     /// Whether the peer has sent anything within `limit`, and both streams work. The streams get five times as long, since on a busy link
@@ -38,6 +38,6 @@ package struct LinkHealth: Hashable, Sendable {
     /// Whether streams work in both directions, as clients' commands and their answers require. Only observed activity counts, since
     /// leadership may move because of the result.
     package func hasStreams(at now: NIODeadline, within limit: TimeAmount) -> Bool {
-        [Way.streamIn, .streamOut].allSatisfy { way in lastSigns[way.rawValue].map { now - $0 <= limit } ?? false }
+        [Way.streamIn, .streamOut].allSatisfy { way in lastActivity[way.rawValue].map { now - $0 <= limit } ?? false }
     }
 }

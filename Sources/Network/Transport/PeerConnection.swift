@@ -57,9 +57,9 @@ final class PeerConnection {
     /// Whether the peer has presented a certificate on this connection.
     private var hasShownCertificate: Bool = false
     /// How many more TLS handshakes the peer has to abort before it counts as not supporting TLS.
-    private var cutOffsLeft: Int = 1
-    /// The value of `cutOffsLeft` for a peer that has used TLS before. A crash or a pause can also abort a single handshake.
-    private static let cutOffsMax: Int = 3
+    private var abortedHandshakesLeft: Int = 1
+    /// The value of `abortedHandshakesLeft` for a peer that has used TLS before. A crash or a pause can also abort a single handshake.
+    private static let abortedHandshakesMax: Int = 3
 
     init(
         peer: NodeDescription, name: PeerName, codec: FrameCodec, limits: TransportLimits, encryption: Encryption?,
@@ -290,11 +290,11 @@ extension PeerConnection: StreamDelegate {
         // TLS, or is only silent, never gets plain TCP: otherwise a bad certificate would turn encryption off.
         let hasTLS = exchange(&hasShownCertificate, with: false) || stream.error.map(Encryption.isAlert) ?? false
         if hasTLS {
-            cutOffsLeft = Self.cutOffsMax
+            abortedHandshakesLeft = Self.abortedHandshakesMax
         } else if !isPlain, silence <= limits.streamSilenceMax {
-            cutOffsLeft = max(cutOffsLeft - 1, 0)
+            abortedHandshakesLeft = max(abortedHandshakesLeft - 1, 0)
         }
-        if let encryption, encryption.settings.acceptsPlain { isPlain = !isAnswering && !isPlain && cutOffsLeft == 0 }
+        if let encryption, encryption.settings.acceptsPlain { isPlain = !isAnswering && !isPlain && abortedHandshakesLeft == 0 }
         isAnswering = false
         channelByteCount = 0
         codec.reconnects(to: peer)

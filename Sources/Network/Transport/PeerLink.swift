@@ -118,7 +118,7 @@ final class PeerLink {
         guard let connection, codec.supportedLevel(of: peer) >= .v2 else { return }
         if case .pubSub = message {
             // These packets are limited by the flow control window of their origin.
-            guard codec.takesPubSubPackets(peer) else { return }
+            guard codec.acceptsPubSubPackets(peer) else { return }
         } else if connection.queueByteCount >= limits.broadcastQueueByteCountMax {
             counts.value.queueDropped += 1
             return

@@ -23,7 +23,7 @@ extension PeerTransport: DatagramDelegate {
                     deliver(section, from: link, byDatagram: true)
                     continue
                 }
-                try takeHello(in: message, on: link)
+                try recordHello(in: message, on: link)
                 link.received(message)
                 requestFlush()
             }
@@ -39,7 +39,7 @@ extension PeerTransport: DatagramDelegate {
 
     func datagramSocketClosed() { forgetDatagramSocket() }
 
-    private func takeHello(in message: LinkMessage, on link: PeerLink) throws(WireError) {
+    private func recordHello(in message: LinkMessage, on link: PeerLink) throws(WireError) {
         guard case .probe(_, let hello, _) = message else { return }
         try codec.heard(hello, from: link.peer)
         if link.sendHeldQueries() { requestFlush() }
@@ -93,7 +93,7 @@ extension PeerTransport: StreamDelegate {
                 if case .datagramKey(let number, let bytes) = message, stream.certifiedNames != nil {
                     link.take(DatagramKey(number: number, bytes: bytes))
                 }
-                try takeHello(in: message, on: link)
+                try recordHello(in: message, on: link)
                 if case .probe(let number, _, _) = message {
                     stream.lastProbe = number
                     echo(on: stream)

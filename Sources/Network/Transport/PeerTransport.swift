@@ -132,7 +132,7 @@ package final class PeerTransport: NetworkPort {
 
     /// Sets the map's epoch, which every hello carries, and the nodes that the map has removed, which are told so when they connect.
     /// `haveFormerIdentity` is true if a recovery left them behind, and gave the cluster a new identity.
-    package func useRemoved(_ nodes: [NodeID: String], epoch: UInt64, haveFormerIdentity: Bool) {
+    package func setRemovedNodes(_ nodes: [NodeID: String], epoch: UInt64, haveFormerIdentity: Bool) {
         removedNodesHaveFormerIdentity = haveFormerIdentity
         codec.mapEpoch = epoch
         for (id, name) in nodes { codec.add(id, named: name) }
@@ -340,14 +340,14 @@ package final class PeerTransport: NetworkPort {
         guard !isStopped else { return }
         let now = NIODeadline.now()
         for link in links { link?.tick(at: now) }
-        tellStreams(at: now)
+        reportStreamChanges(at: now)
         reviewInboundConnections()
         if usesDatagrams, datagramSocket == nil { reopenDatagramSocket() }
         requestFlush()
         ticker = eventLoop.assumeIsolated().scheduleTask(in: limits.probeInterval) { [weak self] in self?.tick() }
     }
 
-    private func tellStreams(at now: NIODeadline) {
+    private func reportStreamChanges(at now: NIODeadline) {
         let nodes = links.compactMap { $0.flatMap { $0.hasStreams(at: now) ? $0.peer : nil } }
         guard nodes != nodesWithStreams else { return }
         nodesWithStreams = nodes

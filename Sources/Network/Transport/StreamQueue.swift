@@ -47,7 +47,7 @@ struct StreamQueue {
             buffer.moveWriterIndex(to: start)
             return false
         }
-        if buffer.writerIndex - frame.start >= limits.frameByteCountAim { close() }
+        if buffer.writerIndex - frame.start >= limits.frameByteCountTarget { close() }
         return true
     }
 
@@ -81,7 +81,7 @@ struct StreamQueue {
 
     private mutating func clear() {
         // Reuse a buffer of ordinary size, and free one that a burst has grown.
-        if buffer.capacity <= 2 * limits.frameByteCountAim { buffer.clear() } else { buffer = ByteBuffer() }
+        if buffer.capacity <= 2 * limits.frameByteCountTarget { buffer.clear() } else { buffer = ByteBuffer() }
         isSent = false
     }
 }

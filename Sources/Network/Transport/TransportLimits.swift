@@ -11,7 +11,7 @@ package struct TransportLimits: Sendable {
     /// The limit on a message from release 0.3.0 on. It fits a value of the maximum length.
     package var longMessageByteCountMax: Int = 65 << 20
     /// A frame on a stream is ended once it has this many bytes, so that its receiver can start processing it.
-    package var frameByteCountAim = 256 << 10
+    package var frameByteCountTarget = 256 << 10
     /// The most bytes queued for one peer's stream. Heartbeats still fit behind two messages of the maximum length. Further messages are
     /// dropped and counted.
     package var queueByteCountMax = 144 << 20

@@ -90,14 +90,14 @@ protocol WireCoded {
 }
 
 extension ByteBuffer {
-    mutating func writeLittle(_ number: some FixedWidthInteger) { writeInteger(number, endianness: .little) }
+    mutating func writeLittleEndian(_ number: some FixedWidthInteger) { writeInteger(number, endianness: .little) }
 
     mutating func writeFlag(_ flag: Bool) { writeInteger(flag ? 1 : 0 as UInt8) }
 
     mutating func writeFlags(_ first: Bool, _ second: Bool) { writeInteger((first ? 1 : 0) | (second ? 2 : 0), as: UInt8.self) }
 
     mutating func writeByteString(_ string: [UInt8]) {
-        writeLittle(UInt32(string.count))
+        writeLittleEndian(UInt32(string.count))
         writeBytes(string)
     }
 }

@@ -8,13 +8,13 @@ extension Introduction {
         bytes.writeInteger(stage.rawValue)
         bytes.writeFlag(wantsAnswer)
         origin.slot.write(to: &bytes)
-        bytes.writeLittle(origin.hash)
+        bytes.writeLittleEndian(origin.hash)
         members.writeMembers(to: &bytes)
         supportedLevel.write(to: &bytes, version: version)
         guard version > WireVersion.first else { return }
-        let recollection = recollection ?? .nothing
-        recollection.promised.write(to: &bytes)
-        recollection.acknowledgement.write(to: &bytes)
+        let rememberedVotes = rememberedVotes ?? .nothing
+        rememberedVotes.promised.write(to: &bytes)
+        rememberedVotes.acknowledgement.write(to: &bytes)
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
@@ -23,11 +23,11 @@ extension Introduction {
         let origin = Origin(slot: try Slot(from: &reader), hash: try reader.integer())
         let members = try [Configuration.Member].readMembers(from: &reader)
         let supportedLevel = try FeatureLevel(from: &reader)
-        let recollection =
+        let rememberedVotes =
             reader.version > WireVersion.first
-            ? Recollection(promised: try Ballot(from: &reader), acknowledgement: try Acknowledgement(from: &reader)) : nil
+            ? RememberedVotes(promised: try Ballot(from: &reader), acknowledgement: try Acknowledgement(from: &reader)) : nil
         self.init(
-            stage: stage, members: members, origin: origin, supportedLevel: supportedLevel, recollection: recollection,
+            stage: stage, members: members, origin: origin, supportedLevel: supportedLevel, rememberedVotes: rememberedVotes,
             wantsAnswer: wantsAnswer)
     }
 }
@@ -62,7 +62,7 @@ extension Prepare {
         released.writeOptional(to: &bytes)
         guard version > WireVersion.first else { return }
         bytes.writeFlag(received != nil)
-        if let received { bytes.writeLittle(received) }
+        if let received { bytes.writeLittleEndian(received) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
@@ -78,8 +78,8 @@ extension Promise: WireCoded {
     func write(to bytes: inout ByteBuffer) {
         ballot.write(to: &bytes)
         chosenUpTo.write(to: &bytes)
-        bytes.writeLittle(part)
-        bytes.writeLittle(parts)
+        bytes.writeLittleEndian(part)
+        bytes.writeLittleEndian(parts)
         entries.writeSlotted(to: &bytes)
     }
 

@@ -28,7 +28,7 @@ extension Entry {
 extension [Entry] {
     /// Writes each entry's own ballot before it.
     func writeWithBallots(to bytes: inout ByteBuffer) {
-        bytes.writeLittle(UInt32(count))
+        bytes.writeLittleEndian(UInt32(count))
         for entry in self {
             entry.ballot.write(to: &bytes)
             entry.writeWithoutBallot(to: &bytes)
@@ -43,7 +43,7 @@ extension [Entry] {
 
     /// Writes entries that were all accepted at one ballot, which the message names.
     func writeWithoutBallots(to bytes: inout ByteBuffer) {
-        bytes.writeLittle(UInt32(count))
+        bytes.writeLittleEndian(UInt32(count))
         for entry in self { entry.writeWithoutBallot(to: &bytes) }
     }
 
@@ -54,7 +54,7 @@ extension [Entry] {
 
 extension [SlottedEntry] {
     func writeSlotted(to bytes: inout ByteBuffer) {
-        bytes.writeLittle(UInt32(count))
+        bytes.writeLittleEndian(UInt32(count))
         for slotted in self {
             slotted.slot.write(to: &bytes)
             slotted.entry.ballot.write(to: &bytes)
@@ -76,10 +76,10 @@ extension [Configuration.Member] {
     private static var memberSize: Int { 11 }
 
     func writeMembers(to bytes: inout ByteBuffer) {
-        bytes.writeLittle(UInt32(count))
+        bytes.writeLittleEndian(UInt32(count))
         for member in self {
             member.node.write(to: &bytes)
-            bytes.writeLittle(member.incarnation.rawValue)
+            bytes.writeLittleEndian(member.incarnation.rawValue)
             bytes.writeFlag(member.isVoter)
         }
     }

@@ -31,7 +31,7 @@ extension Envelope {
         bytes.writeMultipleIntegers(
             from.incarnation.rawValue, from.boot.rawValue, to.incarnation.rawValue, to.boot.rawValue, configuration, endianness: .little)
         message.write(to: &bytes, version: version)
-        if version > WireVersion.first, message.kind.hasClock { bytes.writeLittle(clock.rawValue) }
+        if version > WireVersion.first, message.kind.hasClock { bytes.writeLittleEndian(clock.rawValue) }
     }
 
     init(kind: ReplicaKind, from sender: NodeID, to receiver: NodeID, reader: inout BodyReader) throws(WireError) {

@@ -110,7 +110,7 @@ package final class FrameCodec {
     package func mapEpoch(of peer: NodeID) -> UInt64 { peers[Int(peer.rawValue)].mapEpoch }
 
     /// Whether the peer's running process is known to read Pub/Sub packets.
-    package func takesPubSubPackets(_ peer: NodeID) -> Bool { version(for: peer) > WireVersion.first && supportedLevel(of: peer) >= .v4 }
+    package func acceptsPubSubPackets(_ peer: NodeID) -> Bool { version(for: peer) > WireVersion.first && supportedLevel(of: peer) >= .v4 }
 
     /// Whether the peer's last hello was from a release that has Pub/Sub, but not its packets.
     package func needsPlainPublications(_ peer: NodeID) -> Bool { (FeatureLevel.v2..<FeatureLevel.v4).contains(supportedLevel(of: peer)) }

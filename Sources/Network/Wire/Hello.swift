@@ -39,8 +39,8 @@ package struct Hello: Hashable, Sendable {
 
     func write(to bytes: inout ByteBuffer) {
         bytes.writeMultipleIntegers(newestVersion, supportedLevel.rawValue, cluster, shards, name, endianness: .little)
-        if mapEpoch != 0 || mapIdentity != 0 { bytes.writeLittle(mapEpoch) }
-        if mapIdentity != 0 { bytes.writeLittle(mapIdentity) }
+        if mapEpoch != 0 || mapIdentity != 0 { bytes.writeLittleEndian(mapEpoch) }
+        if mapIdentity != 0 { bytes.writeLittleEndian(mapIdentity) }
     }
 
     /// Decodes a hello. Returns nil if there is none, because the sender knows only the first wire version.

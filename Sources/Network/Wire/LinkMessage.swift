@@ -43,12 +43,12 @@ extension LinkMessage {
         switch self {
         case .greeting: break
         case .probe(let number, let hello, let padding):
-            bytes.writeLittle(number)
+            bytes.writeLittleEndian(number)
             hello?.write(to: &bytes)
             bytes.writeRepeatingByte(0, count: padding)
-        case .echo(let number), .removed(let number): bytes.writeLittle(number)
+        case .echo(let number), .removed(let number): bytes.writeLittleEndian(number)
         case .datagramKey(let number, let key):
-            bytes.writeLittle(number)
+            bytes.writeLittleEndian(number)
             bytes.writeBytes(key)
         }
     }

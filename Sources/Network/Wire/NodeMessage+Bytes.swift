@@ -59,7 +59,7 @@ extension NodeMessage {
 
 extension ProcessTime: WireCoded {
     func write(to bytes: inout ByteBuffer) {
-        bytes.writeLittle(process)
+        bytes.writeLittleEndian(process)
         instant.write(to: &bytes)
     }
 
@@ -68,8 +68,8 @@ extension ProcessTime: WireCoded {
 
 extension GroupTicket: WireCoded {
     func write(to bytes: inout ByteBuffer) {
-        bytes.writeLittle(process)
-        bytes.writeLittle(number)
+        bytes.writeLittleEndian(process)
+        bytes.writeLittleEndian(number)
     }
 
     init(from reader: inout BodyReader) throws(WireError) { self.init(process: try reader.integer(), number: try reader.integer()) }

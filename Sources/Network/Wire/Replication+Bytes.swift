@@ -8,7 +8,7 @@ extension Accept: WireCoded {
     func write(to bytes: inout ByteBuffer) {
         invariant(entries.allSatisfy { $0.ballot == ballot }, "an accept carries entries of its own ballot only")
         ballot.write(to: &bytes)
-        ballotFirst.write(to: &bytes)
+        ballotFirstSlot.write(to: &bytes)
         chosenUpTo.write(to: &bytes)
         first.write(to: &bytes)
         entries.writeWithoutBallots(to: &bytes)
@@ -17,7 +17,7 @@ extension Accept: WireCoded {
     init(from reader: inout BodyReader) throws(WireError) {
         let ballot = try Ballot(from: &reader)
         self.init(
-            ballot: ballot, ballotFirst: try Slot(from: &reader), chosenUpTo: try Slot(from: &reader), first: try Slot(from: &reader),
+            ballot: ballot, ballotFirstSlot: try Slot(from: &reader), chosenUpTo: try Slot(from: &reader), first: try Slot(from: &reader),
             entries: try .read(acceptedAt: ballot, from: &reader))
     }
 }
@@ -63,7 +63,7 @@ extension ReadGrant: WireCoded {
 extension Heartbeat {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         ballot.write(to: &bytes)
-        ballotFirst.write(to: &bytes)
+        ballotFirstSlot.write(to: &bytes)
         chosenUpTo.write(to: &bytes)
         sentAt.write(to: &bytes)
         lease.write(to: &bytes)
@@ -75,7 +75,7 @@ extension Heartbeat {
         bytes.writeFlags(quiescenceOffer != nil, storedByAll != nil)
         quiescenceOffer?.write(to: &bytes)
         storedByAll?.write(to: &bytes)
-        if version >= WireVersion.horizons { bytes.writeLittle(UInt32(clamping: chosenUpTo.distance(to: horizon))) }
+        if version >= WireVersion.horizons { bytes.writeLittleEndian(UInt32(clamping: chosenUpTo.distance(to: horizon))) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
@@ -88,7 +88,7 @@ extension Heartbeat {
         let probe = try Instant?.readOptional(from: &reader)
         let (hasOffer, hasStored) = reader.version > WireVersion.first ? try reader.flags() : (false, false)
         self.init(
-            ballot: ballot, ballotFirst: first, chosenUpTo: chosenUpTo, sentAt: sentAt, lease: lease, lastAcknowledged: acknowledged,
+            ballot: ballot, ballotFirstSlot: first, chosenUpTo: chosenUpTo, sentAt: sentAt, lease: lease, lastAcknowledged: acknowledged,
             answeredProbe: probe, quiescenceOffer: hasOffer ? try GroupTicket(from: &reader) : nil,
             storedByAll: hasStored ? try Slot(from: &reader) : nil,
             horizon: reader.version >= WireVersion.horizons ? chosenUpTo.advanced(by: Int(try reader.integer(as: UInt32.self))) : .none)
@@ -106,10 +106,10 @@ extension HeartbeatReply {
         bytes.writeFlag(hasFreeSpace)
         supportedLevel.write(to: &bytes, version: version)
         guard version > WireVersion.first else { return }
-        bytes.writeLittle(reach)
+        bytes.writeLittleEndian(reach)
         bytes.writeFlags(isQuiescent, storedUpTo != nil)
         storedUpTo?.write(to: &bytes)
-        if version >= WireVersion.syncTimes { bytes.writeLittle(UInt16(clamping: (syncTime?.nanoseconds ?? 0) / 1_000_000)) }
+        if version >= WireVersion.syncTimes { bytes.writeLittleEndian(UInt16(clamping: (syncTime?.nanoseconds ?? 0) / 1_000_000)) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
@@ -135,7 +135,7 @@ extension Fetch {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         from.write(to: &bytes)
         through.write(to: &bytes)
-        if version > WireVersion.first { bytes.writeLittle(runs) }
+        if version > WireVersion.first { bytes.writeLittleEndian(runs) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {

@@ -61,7 +61,7 @@ extension ServiceMessage {
         case .query: .query
         case .answer: .answer
         case .queryRefused: .queryRefused
-        case .snapshotWanted(let request): request.isOfWitness ? .logStartWanted : .snapshotWanted
+        case .snapshotWanted(let request): request.isFromWitness ? .logStartWanted : .snapshotWanted
         case .snapshotChunk: .snapshotChunk
         case .snapshotUnavailable: .snapshotUnavailable
         case .snapshotInProgress: .snapshotInProgress
@@ -88,19 +88,19 @@ extension ServiceMessage {
             bytes.writeMultipleIntegers(session.rawValue, sequence, endianness: .little)
             reason.write(to: &bytes)
         case .waiting(let session, let sequence): bytes.writeMultipleIntegers(session.rawValue, sequence, endianness: .little)
-        case .level(let level): bytes.writeLittle(level)
+        case .level(let level): bytes.writeLittleEndian(level)
         case .query(let token, let query, let connection):
-            bytes.writeLittle(token)
+            bytes.writeLittleEndian(token)
             if version >= WireVersion.horizons {
                 bytes.writeFlag(connection != nil)
-                if let connection { bytes.writeLittle(connection) }
+                if let connection { bytes.writeLittleEndian(connection) }
             }
             bytes.writeBytes(query.bytes)
         case .answer(let token, let outcome):
-            bytes.writeLittle(token)
+            bytes.writeLittleEndian(token)
             bytes.writeBytes(outcome.bytes)
         case .queryRefused(let token, let reason):
-            bytes.writeLittle(token)
+            bytes.writeLittleEndian(token)
             reason.write(to: &bytes)
         case .snapshotWanted(let request):
             bytes.writeMultipleIntegers(request.atLeast, request.slot, request.offset, endianness: .little)
@@ -110,12 +110,12 @@ extension ServiceMessage {
             bytes.writeBytes(chunk.bytes)
         case .snapshotUnavailable, .snapshotInProgress, .noReplica, .leads, .changesWanted: break
         case .changes(let number, let changes):
-            bytes.writeLittle(number)
+            bytes.writeLittleEndian(number)
             if let changes { bytes.writeBytes(changes.bytes) }
         case .tableHash(let slot, let hash, let isCopy):
             bytes.writeMultipleIntegers(slot, hash, endianness: .little)
             if version > WireVersion.first { bytes.writeFlag(isCopy) }
-        case .rowsHashWanted(let slot): bytes.writeLittle(slot)
+        case .rowsHashWanted(let slot): bytes.writeLittleEndian(slot)
         case .rowsHash(let slot, let hash, let isCopy):
             bytes.writeMultipleIntegers(slot, hash, endianness: .little)
             bytes.writeFlag(isCopy)
@@ -154,7 +154,7 @@ extension ServiceMessage {
             let level = reader.version > WireVersion.first ? try FeatureLevel(from: &reader) : reader.senderLevel
             self = .snapshotWanted(
                 SnapshotRequest(
-                    atLeast: atLeast, slot: slot, offset: offset, supportedLevel: level.rawValue, isOfWitness: kind == .logStartWanted))
+                    atLeast: atLeast, slot: slot, offset: offset, supportedLevel: level.rawValue, isFromWitness: kind == .logStartWanted))
         case .snapshotChunk:
             self = .snapshotChunk(
                 SnapshotChunk(
@@ -184,7 +184,7 @@ extension Refusal: WireCoded {
         switch self {
         case .notLeader(let leader):
             bytes.writeInteger(1 as UInt8)
-            bytes.writeLittle(leader ?? 0)
+            bytes.writeLittleEndian(leader ?? 0)
         case .busy: bytes.writeInteger(2 as UInt8)
         case .diskFull: bytes.writeInteger(3 as UInt8)
         }

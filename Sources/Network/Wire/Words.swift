@@ -5,12 +5,12 @@ import NIOCore
 // = u8 (0 or 1), then the value if that is 1 · acknowledgement = ballot, slot.
 
 extension Slot: WireCoded {
-    func write(to bytes: inout ByteBuffer) { bytes.writeLittle(rawValue) }
+    func write(to bytes: inout ByteBuffer) { bytes.writeLittleEndian(rawValue) }
     init(from reader: inout BodyReader) throws(WireError) { self.init(try reader.number()) }
 }
 
 extension NodeID: WireCoded {
-    func write(to bytes: inout ByteBuffer) { bytes.writeLittle(rawValue) }
+    func write(to bytes: inout ByteBuffer) { bytes.writeLittleEndian(rawValue) }
     init(from reader: inout BodyReader) throws(WireError) { self.init(rawValue: try reader.integer()) }
 }
 
@@ -18,7 +18,7 @@ extension Ballot: WireCoded {
     static let byteCount = 10
 
     func write(to bytes: inout ByteBuffer) {
-        bytes.writeLittle(round)
+        bytes.writeLittleEndian(round)
         node.write(to: &bytes)
     }
 
@@ -30,7 +30,7 @@ extension Ballot: WireCoded {
 /// Wire version 3 does not carry the feature level. Its senders are assumed to support level 1.
 extension FeatureLevel {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
-        if version > WireVersion.first { bytes.writeLittle(rawValue) }
+        if version > WireVersion.first { bytes.writeLittleEndian(rawValue) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
@@ -39,17 +39,17 @@ extension FeatureLevel {
 }
 
 extension Stamp: WireCoded {
-    func write(to bytes: inout ByteBuffer) { bytes.writeLittle(rawValue) }
+    func write(to bytes: inout ByteBuffer) { bytes.writeLittleEndian(rawValue) }
     init(from reader: inout BodyReader) throws(WireError) { self.init(rawValue: try reader.number()) }
 }
 
 extension Instant: WireCoded {
-    func write(to bytes: inout ByteBuffer) { bytes.writeLittle(nanoseconds) }
+    func write(to bytes: inout ByteBuffer) { bytes.writeLittleEndian(nanoseconds) }
     init(from reader: inout BodyReader) throws(WireError) { self.init(nanoseconds: Int64(try reader.number())) }
 }
 
 extension TimeSpan: WireCoded {
-    func write(to bytes: inout ByteBuffer) { bytes.writeLittle(nanoseconds) }
+    func write(to bytes: inout ByteBuffer) { bytes.writeLittleEndian(nanoseconds) }
     init(from reader: inout BodyReader) throws(WireError) { self.init(nanoseconds: Int64(try reader.number())) }
 }
 
@@ -87,8 +87,8 @@ extension Optional where Wrapped: WireCoded {
 
 extension [NodeID] {
     func write(to bytes: inout ByteBuffer) {
-        bytes.writeLittle(UInt32(count))
-        for node in self { bytes.writeLittle(node.rawValue) }
+        bytes.writeLittleEndian(UInt32(count))
+        for node in self { bytes.writeLittleEndian(node.rawValue) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {

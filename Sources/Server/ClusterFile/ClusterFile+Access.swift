@@ -20,7 +20,7 @@ extension ClusterFile {
         let settings = EncryptionSettings(
             folder: try tls.text("certificates"), acceptsPlain: try tls.choice("plain", of: Plain.self) == .accept,
             clientsNeedCertificates: try tls.choice("clients", of: Clients.self) == .certified)
-        try tls.refuseOthers()
+        try tls.rejectUnknownFields()
         return settings
     }
 

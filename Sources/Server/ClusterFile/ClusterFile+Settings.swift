@@ -45,7 +45,7 @@ extension ClusterFile {
             if let count = try limits.number("snapshots", within: snapshotsLimit) { settings.snapshotsMax = count }
             if let bytes = try limits.size("disk-reserve", within: diskReserveLimit) { settings.diskReserveBytes = bytes }
             if let bytes = try limits.size("cache-bytes", within: cacheBytesLimit) { settings.cacheBytes = bytes }
-            try limits.refuseOthers()
+            try limits.rejectUnknownFields()
         }
         return settings
     }

@@ -74,7 +74,7 @@ package enum ClusterFile {
         let settings = try settings(from: &fields)
         let encryption = try encryption(from: &fields)
         let users = try users(from: &fields)
-        try fields.refuseOthers()
+        try fields.rejectUnknownFields()
         let cluster = ClusterDescription(
             name: name, nodes: nodes, shards: shards, settings: settings, encryption: encryption, users: users)
         do {
@@ -93,9 +93,9 @@ package enum ClusterFile {
     }
 
     /// Whether the word turns something on or off in other programs' files.
-    package static func isSwitchWord(_ word: String) -> Bool { isAffirmation(word) || YAMLForms.negations.contains(word.lowercased()) }
+    package static func isBooleanWord(_ word: String) -> Bool { isTrueWord(word) || YAMLForms.negations.contains(word.lowercased()) }
 
-    private static func isAffirmation(_ word: String) -> Bool { ["true", "yes", "on"].contains(word.lowercased()) }
+    private static func isTrueWord(_ word: String) -> Bool { ["true", "yes", "on"].contains(word.lowercased()) }
 
     private static func node(from fields: inout YAMLFields, number: Int) throws(ConfigurationProblem) -> NodeDescription {
         guard number <= ClusterDescription.nodeNumberMax else {
@@ -106,7 +106,7 @@ package enum ClusterFile {
             peer: try fields.address("peer"), client: try fields.address("client"), http: try fields.optionalAddress("http"),
             listen: try fields.optionalHost("listen"), isDrained: try isMarked("drained", &fields),
             sentinel: try fields.optionalAddress("sentinel"), socket: try socket(from: &fields))
-        try fields.refuseOthers()
+        try fields.rejectUnknownFields()
         return node
     }
 
@@ -140,7 +140,7 @@ package enum ClusterFile {
         let target = try fields.optionalText("into").map { ShardID(name: $0) }
         let isRemoved = try isMarked("removed", &fields)
         let reads = try fields.choice("reads", of: ReadMode.self)
-        try fields.refuseOthers()
+        try fields.rejectUnknownFields()
         return ShardDescription(
             id: ShardID(name: fields.name), name: fields.name, keys: keys, preferredLeader: leader, nodes: ids, source: source,
             witnesses: witnesses, target: target, isRemoved: isRemoved, isAdded: memory.isAdded, reads: reads)
@@ -158,7 +158,7 @@ package enum ClusterFile {
 
     private static func isMarked(_ field: String, _ fields: inout YAMLFields) throws(ConfigurationProblem) -> Bool {
         guard let text = try fields.optionalText(field) else { return false }
-        guard isAffirmation(text) else { throw fields.problem(field, "write true or false") }
+        guard isTrueWord(text) else { throw fields.problem(field, "write true or false") }
         return true
     }
 

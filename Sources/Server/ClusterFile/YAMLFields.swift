@@ -1,6 +1,6 @@
 import Yams
 
-/// The fields of one YAML mapping. The caller reads the fields it knows, and `refuseOthers` then rejects the rest.
+/// The fields of one YAML mapping. The caller reads the fields it knows, and `rejectUnknownFields` then rejects the rest.
 struct YAMLFields {
     let path: String
     private let source: YAMLSource
@@ -88,7 +88,7 @@ struct YAMLFields {
         return mappings
     }
 
-    func refuseOthers() throws(ConfigurationProblem) {
+    func rejectUnknownFields() throws(ConfigurationProblem) {
         guard let other = pairs.first(where: { !known.contains($0.name) }) else { return }
         throw problem(other.name, "is not known here: the fields are \(known.joined(separator: ", "))")
     }

@@ -83,7 +83,7 @@ public struct DecreeStore: Sendable {
             var transaction = DecreeTransaction(self)
             var result: Result?
             do { result = .some(try await body(&transaction)) } catch {
-                guard !Task.isCancelled, try await !transaction.hasReadOneState() else { throw error }
+                guard !Task.isCancelled, try await !transaction.hasConsistentReads() else { throw error }
             }
             if let result, try await transaction.commit() { return result }
             // Back off for a random time, or the same transactions would conflict again.

@@ -68,7 +68,7 @@ public struct DecreeTransaction: Sendable {
         return try await commit(commands)
     }
 
-    func hasReadOneState() async throws(DecreeError) -> Bool { try await commit([]) }
+    func hasConsistentReads() async throws(DecreeError) -> Bool { try await commit([]) }
 
     private func commit(_ commands: [Command]) async throws(DecreeError) -> Bool {
         guard !hasSeenChange else { return false }

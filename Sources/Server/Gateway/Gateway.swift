@@ -304,6 +304,6 @@ extension CommandParser {
         self.init(
             keyBytesMax: settings.keyBytesMax, valueBytesMax: settings.valueBytesMax, commandBytesMax: limits.commandBytesMax,
             restoredBytesMax: limits.commandBytesHardMax,
-            searchedMembersMax: limits.geoSearchExaminedMembersMax, wallClockMicroseconds: wallClockMicroseconds, random: random)
+            geoCandidatesMax: limits.geoSearchExaminedMembersMax, wallClockMicroseconds: wallClockMicroseconds, random: random)
     }
 }

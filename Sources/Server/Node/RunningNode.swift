@@ -36,19 +36,19 @@ package final class RunningNode: Sendable {
         let configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
         let cluster = configuration.cluster
         let node = configuration.node
-        let (access, filedUsers) = try AccessFiles.read(configurationPath, cluster, node)
+        let (access, usersInFiles) = try AccessFiles.read(configurationPath, cluster, node)
         let hasMap = configuration.copy != nil
         let leftovers = LeftoverReplicas(configuration)
         let knownChanges = try NodeUsers.copy(in: directory)
         let isNew = knownChanges == nil || NodeUsers.isNew(directory, hasMap: hasMap)
         let userChanges = knownChanges ?? UserChanges()
         if cluster.nodes.count == 1, let knownChanges { try UsersVersion(in: directory).requireReached(by: knownChanges.version) }
-        let users = userChanges.applied(to: filedUsers)
+        let users = userChanges.applied(to: usersInFiles)
         let protections = Protections(directory: directory)
-        if login != .mayBeOpen { try protections.checkUsers(files: filedUsers, users: users) }
+        if login != .mayBeOpen { try protections.checkUsers(files: usersInFiles, users: users) }
         try protections.checkEncryption(cluster.encryption, users: users)
         let passwordGuard = PasswordGuard(cluster, login: login)
-        try passwordGuard.checkRunning(with: filedUsers, users: users)
+        try passwordGuard.checkRunning(with: usersInFiles, users: users)
         let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
         let mailboxes = (0..<loopCount).map { _ in StorageMailbox() }
         try StartCheck.requirePorts(of: node, in: cluster, directory: directory)
@@ -61,11 +61,11 @@ package final class RunningNode: Sendable {
         for problem in SecretFiles.protectAll(in: directory, socket: node.socket) { log.warning("\(problem)") }
         do { try DirectoryClaim.createID(in: directory, ifNewBy: storage.openedLedgers) } catch { log.warning("\(error)") }
         do throws(ExitFailure) {
-            try protections.record(files: filedUsers)
+            try protections.record(files: usersInFiles)
             try protections.record(cluster.encryption)
-        } catch { log.error("\(Protections.unrecordedText): \(error)") }
+        } catch { log.error("\(Protections.recordFailureText): \(error)") }
         var protection = NodeProtection(node: node.name, isAlone: cluster.nodes.count == 1, records: protections, log: log)
-        protection.use(isProtected: !filedUsers.isOpen || cluster.needsClientCertificates)
+        protection.use(isProtected: !usersInFiles.isOpen || cluster.needsClientCertificates)
         let awaitsProtection = !protection.isProtected && !users.needsLogin && cluster.nodes.count > 1
         let usualMax = GatewayLimits().clientsMax
         let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, loops: loopCount, atMost: usualMax)
@@ -77,7 +77,7 @@ package final class RunningNode: Sendable {
                 """)
         }
         // SwiftNIO traps if an event loop can't open its descriptors. The HTTP port has a loop too.
-        if let shortage = DescriptorShortage(needing: (loopCount + 1) * OpenFiles.openedByLoop) {
+        if let shortage = DescriptorShortage(needing: (loopCount + 1) * OpenFiles.descriptorsPerEventLoop) {
             storage.close()
             throw .inputOutput("the event loops can't start: \(shortage)")
         }
@@ -86,7 +86,7 @@ package final class RunningNode: Sendable {
         let scripts = ScriptEngine(cluster: cluster, wallClockMicroseconds: WallClock.microseconds) { log.notice("\($0)") }
         let parts = NodeParts(
             groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
-            encryption: access.encryption, facts: NodeFacts(users: protection.admitted(users)), fileText: configuration.text,
+            encryption: access.encryption, facts: SharedNodeInfo(users: protection.admitted(users)), fileText: configuration.text,
             requests: requests,
             manager: manager, log: log)
         do {
@@ -100,7 +100,7 @@ package final class RunningNode: Sendable {
         log.notice("serving clients on \(node.client), peers on \(node.peer)")
         if let sentinel = node.sentinel { log.notice("answering as a Sentinel on \(sentinel)") }
         if let socket = node.socket { log.notice("accepting clients at \(socket.path), mode \(socket.modeText)") }
-        if protection.admitted(users).isOpen, !cluster.needsClientCertificates { log.notice("no password: \(AccessFiles.openText(node))") }
+        if protection.admitted(users).isOpen, !cluster.needsClientCertificates { log.notice("no password: \(AccessFiles.openAccessWarning(node))") }
         if let warning = cluster.peerWarning(of: [node]) { log.warning("\(warning)") }
         if users.locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }
         for warning in AccessFiles.warnings(of: cluster, at: configurationPath) { log.warning("\(warning)") }
@@ -108,7 +108,7 @@ package final class RunningNode: Sendable {
         self.storage = storage
         self.log = log
         let nodeUsers = NodeUsers(
-            files: filedUsers, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, awaitsProtection: awaitsProtection,
+            files: usersInFiles, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, awaitsProtection: awaitsProtection,
             directory: directory, passwordGuard: passwordGuard, protection: protection, runtime, log: log)
         watching = Self.watch(access, since: clusterFileStamp, nodeUsers, requests, log)
         self.requests = requests

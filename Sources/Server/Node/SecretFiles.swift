@@ -26,7 +26,7 @@ package enum SecretFiles {
         let own = names.filter { name in prefixes.contains(where: name.hasPrefix) || ReplicaPaths.isReplica("\(directory)/\(name)") }
         let hasPublicSocket = socket.map { $0.mode & 0o007 != 0 && $0.path.hasPrefix(URL(fileURLWithPath: directory).path + "/") } ?? false
         // This may fail, since another user may own the volume. Restricting the contents is enough then.
-        if hasPublicSocket { DataPermissions.letOthersPass(through: directory) } else { _ = DataPermissions.restrict(directory) }
+        if hasPublicSocket { DataPermissions.allowTraversal(through: directory) } else { _ = DataPermissions.restrict(directory) }
         return DataPermissions.restrict(own, in: directory).map { [$0] } ?? []
     }
 

@@ -23,7 +23,7 @@ package enum DataPermissions {
     }
 
     /// Lets other users reach a socket in the directory. They still can't list it.
-    package static func letOthersPass(through directory: String) {
+    package static func allowTraversal(through directory: String) {
         var status = stat()
         if stat(directory, &status) == 0 { chmod(directory, status.st_mode & 0o7777 | S_IXOTH) }
     }

@@ -12,7 +12,7 @@ package struct RangeCheck {
     private let cluster: ClusterDescription
     /// The shards that belong on this node. The value is nil for a shard without files.
     private let shards: [ShardID: StoredKeyLookup?]
-    private let stretches: [ShardHistory.Stretch]
+    private let stretches: [ShardHistory.RangeRoute]
 
     package init(_ cluster: ClusterDescription, shards: [ShardID: StoredKeyLookup?]) {
         self.cluster = cluster
@@ -46,7 +46,7 @@ package struct RangeCheck {
     private func contradiction(of shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
         if let text = contradiction(ofMerge: shard, transfers) { return text }
         for transfer in transfers.all where transfer.hasLeft && transfer.link != transfers.merge?.link {
-            if let receiver = cluster.removedShards.first(where: { $0.isCalledOff && $0.id.rawValue == transfer.receiver }) {
+            if let receiver = cluster.removedShards.first(where: { $0.isSplitCancelled && $0.id.rawValue == transfer.receiver }) {
                 return "\(receiver.name) has got keys from \(shard.name), so its split can't be called off: write both lines as they were"
             }
             guard let receiver = cluster.shards.first(where: { $0.id.rawValue == transfer.receiver }) else { continue }
@@ -60,7 +60,7 @@ package struct RangeCheck {
                 return
                     "\(receiver.name) has got its keys from \(shard.name), and the cluster file names another shard: write from: \(shard.name)"
             }
-            if cluster.history.firstKey(of: receiver) != transfer.keys.lower { return otherRange(of: receiver, than: transfer.keys) }
+            if cluster.history.firstKey(of: receiver) != transfer.keys.lower { return rangeMismatchMessage(of: receiver, than: transfer.keys) }
         }
         guard let own = transfers.incoming else { return nil }
         let firstKey = cluster.history.firstKey(of: shard)
@@ -71,7 +71,7 @@ package struct RangeCheck {
         case (false, false) where shard.source == nil:
             return "\(shard.name) is getting its keys from another shard, and the cluster file does not say so: put its from: back"
         case (false, true) where own.keys.lower != firstKey || !own.keys.contains(KeyBounds(lower: firstKey, upper: shard.keys.upper)):
-            return otherRange(of: shard, than: own.keys)
+            return rangeMismatchMessage(of: shard, than: own.keys)
         default: return nil
         }
     }
@@ -89,7 +89,7 @@ package struct RangeCheck {
         return own.stage >= .handedOver && (own.isFirstRange || transfers.hasReceived(keys))
     }
 
-    private func otherRange(of shard: ShardDescription, than keys: KeyBounds) -> String {
+    private func rangeMismatchMessage(of shard: ShardDescription, than keys: KeyBounds) -> String {
         let text = KeyRange.text(from: keys.lower, to: keys.upper)
         return
             "a split has given \(shard.name) the keys '\(text)', and the cluster file says '\(shard.keys.text)': write its former range again"
@@ -106,7 +106,7 @@ package struct RangeCheck {
         let owner = cluster.ordinal(owning: key).map { cluster.shards[$0] }
         let fact =
             "\(shard.name) has the key \(KeyText.quoted(Database.name(of: key))), which the cluster file gives to \(owner?.name ?? "no shard")"
-        if stored.keyTransfers.incoming == nil, try mayShareKeys(shard, stored, with: owner, in: hidden) {
+        if stored.keyTransfers.incoming == nil, try mayHaveInterleavedKeys(shard, stored, with: owner, in: hidden) {
             return "\(fact): clients do not find it"
         }
         let split = owner.map { ", or write from: \(shard.name) for \($0.name)" } ?? ""
@@ -124,7 +124,7 @@ package struct RangeCheck {
     }
 
     /// Whether the two shards' keys may interleave, so that no boundary would make all of them visible, as far as this node can tell.
-    private func mayShareKeys(
+    private func mayHaveInterleavedKeys(
         _ shard: ShardDescription, _ stored: StoredKeyLookup, with owner: ShardDescription?, in ranges: [KeyBounds]
     ) throws(StorageError) -> Bool {
         guard let owner, let files = shards[owner.id] else { return true }

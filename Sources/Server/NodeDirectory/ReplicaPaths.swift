@@ -11,10 +11,10 @@ package enum ReplicaPaths {
 
     package static let setAsidePrefix = "set-aside."
     /// The folder that holds a recovery's new replicas, until they have replaced the old ones.
-    package static let decidedRecovery = "recovery.ready"
+    package static let readyRecoveryFolder = "recovery.ready"
 
     /// Whether the directory may have replicas from both before and after a recovery.
-    package static func hasUnfinishedRecovery(_ directory: String) -> Bool { FileLookup.mayExist("\(directory)/\(decidedRecovery)") }
+    package static func hasUnfinishedRecovery(_ directory: String) -> Bool { FileLookup.mayExist("\(directory)/\(readyRecoveryFolder)") }
 
     /// The folders of the replicas that the node has set aside, oldest first. Each is laid out like a node's directory.
     package static func setAside(in directory: String) -> [String] {

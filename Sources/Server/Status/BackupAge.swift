@@ -22,7 +22,7 @@ extension ClusterStatus {
 
     /// The reachable nodes whose clocks may timestamp a backup, best first: the median clock, and then the slower ones. A slow clock only
     /// makes the backup look older.
-    package var nodesThatDateBackups: [Answer] {
+    package var backupClockCandidates: [Answer] {
         let byClock = nodes.filter { $0.status?.clockMilliseconds != nil }.sorted {
             $0.status?.clockMilliseconds ?? 0 > $1.status?.clockMilliseconds ?? 0
         }

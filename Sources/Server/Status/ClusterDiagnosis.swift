@@ -55,7 +55,7 @@ package struct ClusterDiagnosis {
     }
 
     /// The findings for `decree status`, which prints its own lines for unreachable nodes, tables that differ, and older copies.
-    package var findingsBesideTable: [ClusterFinding] {
+    package var findingsForStatusCommand: [ClusterFinding] {
         let shown: [Symptom] = symptoms.filter {
             switch $0 {
             case .dispute, .olderCopy: false
@@ -116,7 +116,7 @@ package struct ClusterDiagnosis {
             missing.formUnion(absent)
         } else if !hung.isEmpty, (hung.count + absent.count) * 2 >= voters.count {
             note(.hungDisks(nodes: hung))
-        } else if !isLed, absent.isEmpty, checking.isEmpty, Self.awaitEachOther(all.map(\.replica)) {
+        } else if !isLed, absent.isEmpty, checking.isEmpty, Self.allAwaitSnapshots(all.map(\.replica)) {
             return note(.noTable)
         } else if !isLed, !isStalled, checking.isEmpty, !hasOnlyStoppedVoters {
             note(.noLeader)
@@ -196,7 +196,7 @@ package struct ClusterDiagnosis {
             case .cannotBegin(let reason):
                 (
                     .failure, "\(names) can't begin: \(reason).",
-                    Self.newBeginning(isOfAll: shards[symptom]?.count == status.shardNames.count)
+                    Self.rebootstrapAdvice(isOfAll: shards[symptom]?.count == status.shardNames.count)
                 )
             case .twoOrigins:
                 (
@@ -316,7 +316,7 @@ package struct ClusterDiagnosis {
         return ClusterFinding(weight: weight, text: text, advice: advice)
     }
 
-    private static func newBeginning(isOfAll: Bool) -> String {
+    private static func rebootstrapAdvice(isOfAll: Bool) -> String {
         let otherwise: String =
             isOfAll
             ? "stop all nodes, move the data directory of each away, and start them with one cluster file, or restore a backup on all"
@@ -324,7 +324,7 @@ package struct ClusterDiagnosis {
         return "If a lost directory still exists, start its node with it: it may have keys that no other has. Otherwise \(otherwise)."
     }
 
-    private static func awaitEachOther(_ replicas: [StatusDocument.Shard]) -> Bool {
+    private static func allAwaitSnapshots(_ replicas: [StatusDocument.Shard]) -> Bool {
         let withKeys = replicas.filter(\.hasKeys)
         return !withKeys.isEmpty && withKeys.allSatisfy { $0.fetching != nil }
     }

@@ -61,7 +61,7 @@ extension ClusterFinding {
 }
 
 extension StatusDocument.Certificate {
-    private static let warnedDays: Int64 = 30
+    private static let expiryWarningDays: Int64 = 30
 
     package func findings(of node: String) -> [ClusterFinding] {
         let all: [(seconds: Int64?, name: String, advice: String)] = [
@@ -69,7 +69,7 @@ extension StatusDocument.Certificate {
             (authorityExpiresInSeconds, "the certificate of \(node)'s authority", "See \"A new authority\" in docs/security.md."),
         ]
         return all.compactMap { seconds, name, advice in
-            guard let seconds, seconds < Self.warnedDays * 86_400 else { return nil }
+            guard let seconds, seconds < Self.expiryWarningDays * 86_400 else { return nil }
             let text: String =
                 seconds < 0 ? "has expired, so peers and clients refuse new connections" : "expires in \(counted(seconds / 86_400, "day"))"
             return ClusterFinding(weight: seconds < 0 ? .failure : .warning, text: "\(name) \(text).", advice: advice)

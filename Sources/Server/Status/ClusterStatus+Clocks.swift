@@ -27,7 +27,7 @@ extension ClusterStatus {
 
     /// Why two shards must not be merged yet, or nil if they may. The merged shard would keep the later time, so the other shard's keys
     /// would expire early.
-    package func clockObjection(toMerging source: String, into target: String) -> String? {
+    package func clockMergeBlocker(toMerging source: String, into target: String) -> String? {
         let leads = clockLeads
         let first = max(leads[source] ?? 0, 0)
         let second = max(leads[target] ?? 0, 0)

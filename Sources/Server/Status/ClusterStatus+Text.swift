@@ -29,7 +29,7 @@ extension ClusterStatus {
     package func readsLine(of shard: String) -> String? {
         let view: StatusDocument.Shard? =
             leader(of: shard).flatMap { replica(of: shard, on: $0) } ?? newestShards.first { $0.name == shard }
-        return view?.unusualReads.map { "reads: \($0)" }
+        return view?.nonDefaultReads.map { "reads: \($0)" }
     }
 
     private func isLearner(_ node: String, _ shard: StatusDocument.Shard) -> Bool {

@@ -2,7 +2,7 @@ import DecreeSharding
 
 /// Finds leaders that keep changing, replicas that have backed off, and writes that are slowed for a follower.
 struct LeadershipFindings {
-    private static let starvingFactor = 8
+    private static let overloadedTimeoutFactor = 8
 
     private let replicas: [(node: String, shard: StatusDocument.Shard)]
 
@@ -41,7 +41,7 @@ struct LeadershipFindings {
         guard let factor = replicas.compactMap(\.shard.timeoutFactor).max() else { return nil }
         let nodes = Set(replicas.filter { $0.shard.timeoutFactor != nil }.map(\.node)).sorted()
         // An overloaded leader that could not hand over stays leader, although a healthy node would serve its clients better.
-        let hasLateLeader = replicas.contains { $0.shard.role == "leader" && $0.shard.timeoutFactor ?? 1 >= Self.starvingFactor }
+        let hasLateLeader = replicas.contains { $0.shard.role == "leader" && $0.shard.timeoutFactor ?? 1 >= Self.overloadedTimeoutFactor }
         let isStarving = hasLateLeader && Set(replicas.map(\.node)).count > 2 * nodes.count
         return ClusterFinding(
             weight: isStarving ? .warning : .passing,

@@ -61,12 +61,12 @@ package enum NoticeText {
         }
         func text(_ reason: NonMemberReason) -> String {
             switch reason {
-            case .knownOtherwise(let node) where cluster.settings.replacement == .automatic:
+            case .otherIncarnationKnown(let node) where cluster.settings.replacement == .automatic:
                 "\(name(node)) is in a group that knows another incarnation of it: its leader takes an empty replica instead"
-            case .knownOtherwise(let node): "\(name(node)) is in a group that knows another incarnation of it: run decree replace"
+            case .otherIncarnationKnown(let node): "\(name(node)) is in a group that knows another incarnation of it: run decree replace"
             case .notNamed(let node):
                 "\(name(node)) is in a group of which this node is not a member: decree apply adds it, or removes this replica"
-            case .knowsNothing(let node):
+            case .ledgerLacksGroup(let node):
                 """
                 \(name(node)) is in a group that its ledger knows nothing of: stop the node, move this shard's directory away and keep it, \
                 start the node, and run decree replace
@@ -84,12 +84,12 @@ package enum NoticeText {
         func text(_ refusal: ReplacementRefusal) -> String {
             switch refusal {
             case .doesNotLead: "this replica does not lead, or not yet"
-            case .isNoMember: "it is no other member of this group"
+            case .isNotOtherMember: "it is no other member of this group"
             case .hasNoNewcomer: "no new directory of it has been heard of: start it with an empty one first, and keep the former one"
             case .mayBeAlive: "the member that it would replace may be alive: ask again once it has been silent for a while"
             case .isTooOld(let level): "its release does not know feature level \(level): upgrade it to \(level.release) first"
             case .changeInFlight: "another change of members is under way"
-            case .diskIsFull: "too many slots are open: ask again"
+            case .slotWindowIsFull: "too many slots are open: ask again"
             case .tooManyWitnesses: "the witnesses alone would be a majority"
             case .levelIsTooLow: "some member runs an older release: upgrade all nodes first"
             }

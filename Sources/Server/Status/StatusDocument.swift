@@ -321,7 +321,7 @@ extension StatusDocument.Shard {
 
     package var hasReplica: Bool { role != Self.withoutReplica }
     /// The shard's `reads` setting, or nil if it is the default.
-    package var unusualReads: String? { reads == ReadMode.lease.rawValue ? nil : reads }
+    package var nonDefaultReads: String? { reads == ReadMode.lease.rawValue ? nil : reads }
     package var hasKeys: Bool { hasReplica && isWitness != true }
 
     /// Whether `replica` on `node` is new, and does not know yet that this group has another incarnation as its member there.

@@ -50,12 +50,12 @@ package final class Loop {
 
     package func woke() {
         inbox.state.withLock { $0.isWaking = false }
-        takePosted()
+        runPostedWork()
     }
 
     /// Runs the work that other loops have posted. Call this before handling any outside input: its sender may have had a reply from
     /// another loop, and rely on what that loop posted before the reply.
-    package func takePosted() {
+    package func runPostedWork() {
         guard inbox.byteCount.load(ordering: .acquiring) > 0, batch.isEmpty else { return }
         var taken = batch
         batch = []

@@ -40,7 +40,7 @@ extension StatusDocument {
 
 extension ClusterStatus {
     /// The status with replies from the wrong cluster or node turned into errors.
-    package var withoutOtherNodes: ClusterStatus {
+    package var withoutMisdirectedReplies: ClusterStatus {
         var checked = self
         for (index, answer) in nodes.enumerated() {
             guard let found = answer.status, found.cluster != cluster || found.node != answer.name else { continue }

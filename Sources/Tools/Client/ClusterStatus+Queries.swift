@@ -33,11 +33,11 @@ extension ClusterStatus {
             if entry?.advertised != .sameNode, client != address.description { own.via = address.description }
             return own
         }
-        return ClusterStatus(cluster: first.cluster, nodes: answers).withoutOtherNodes
+        return ClusterStatus(cluster: first.cluster, nodes: answers).withoutMisdirectedReplies
     }
 
     package static func gather(configurationPath: String, _ access: NodeAccess) throws(ExitFailure) -> ClusterStatus {
-        let status = gather(try ClusterFile.cluster(at: configurationPath), access).withoutOtherNodes
+        let status = gather(try ClusterFile.cluster(at: configurationPath), access).withoutMisdirectedReplies
         guard status.nodes.allSatisfy({ $0.status == nil }) else { return status }
         throw .unavailable("no node of \(configurationPath) answers: \(status.nodes.first?.error ?? "")")
     }
@@ -71,7 +71,7 @@ extension ClusterStatus {
     }
 
     /// Throws if the nodes belong to two clusters. Otherwise a command would act on either one by chance.
-    package func requireOneHistory() throws(ExitFailure) {
+    package func requireSingleCluster() throws(ExitFailure) {
         for (ordinal, shard) in shardNames.enumerated() {
             guard case let sides = row(ordinal).histories(of: shard), sides.count > 1 else { continue }
             throw .unavailable(

@@ -110,12 +110,12 @@ package struct NodeRoutes: Sendable {
                 table.way(to: target) == .direct || entry.status.peers.contains { $0.node == target.name && $0.path == "down" }
             guard !isDown else { throw failure }
             do throws(QueryError) { return try throughEndpoint(target, entry) } catch {
-                throw error.kind == .behindRelay ? failure : QueryError("\(failure); \(error)")
+                throw error.kind == .unreachableViaRelay ? failure : QueryError("\(failure); \(error)")
             }
         }
         guard !fits(found.status, target) else { return found }
         do throws(QueryError) { return try throughEndpoint(target, entry) } catch {
-            guard error.kind != .behindRelay else { throw error }
+            guard error.kind != .unreachableViaRelay else { throw error }
             return found
         }
     }
@@ -123,7 +123,7 @@ package struct NodeRoutes: Sendable {
     private func endpointFirst(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
         do throws(QueryError) { return try throughEndpoint(target, entry) } catch {
             guard entry.advertised != .otherNode, target.address != entry.endpoint,
-                error.kind != .behindRelay || table.way(to: target) == nil, let found = try? direct(target), fits(found.status, target)
+                error.kind != .unreachableViaRelay || table.way(to: target) == nil, let found = try? direct(target), fits(found.status, target)
             else { throw error }
             return found
         }
@@ -151,7 +151,7 @@ package struct NodeRoutes: Sendable {
                 error.isAnswer
                 ? String(error.reason.trimmingPrefix("UNAVAILABLE ")) : error.reason.replacing("\(entry.endpoint)", with: target.name)
             let isUnreachable = error.code == .unavailable || error.kind == .silence
-            throw QueryError("through \(first.node): \(reason)", isUnreachable ? .behindRelay : .disconnected)
+            throw QueryError("through \(first.node): \(reason)", isUnreachable ? .unreachableViaRelay : .disconnected)
         }
     }
 

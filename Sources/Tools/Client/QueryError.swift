@@ -8,7 +8,7 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
         /// The connection is open, but the request timed out.
         case silence
         /// The endpoint is willing to relay, but can't reach the node.
-        case behindRelay
+        case unreachableViaRelay
         /// The server replied. The code is nil if the reply is unusable, or is an error that the tools do not know.
         case answer(Code?)
     }
@@ -31,13 +31,13 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     package var code: Code? { if case .answer(let code) = kind { code } else { nil } }
     package var isAnswer: Bool { kind == .answer(code) }
     /// Whether only different credentials can fix the error.
-    package var isRefusalOfAccess: Bool { kind == .certificateRefused || code == .noauth || code == .wrongpass || code == .noperm }
+    package var isAccessDenied: Bool { kind == .certificateRefused || code == .noauth || code == .wrongpass || code == .noperm }
     /// Whether a retry would get the same answer.
     package var isFinal: Bool { isAnswer && code != .busy && code != .unavailable }
     package var reason: String { String(description.trimmingPrefix("ERR ")) }
 
     /// A progress message. It omits the error's code, since the command has not failed.
-    package func waitingLine(for node: String) -> String {
+    package func waitingMessage(for node: String) -> String {
         let cause = code == .noperm ? description[...] : description.trimmingPrefix(/[A-Z]{3,}\s/)
         return "waiting for \(node): \(cause)"
     }

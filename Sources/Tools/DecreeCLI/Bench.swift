@@ -37,7 +37,7 @@ struct BenchRun: ParsableCommand {
     var fill = false
 
     func run() throws {
-        try failingClearly {
+        try mappingToExitFailure {
             var settings = try load.settings()
             try output.check()
             let relays = encryption.tls == nil ? [] : try settings.endpoints.map { try TLSRelay(encryption.access(endpoint: "\($0)")) }
@@ -83,7 +83,7 @@ struct BenchEcho: ParsableCommand {
     var port = 7999
 
     func run() throws {
-        try failingClearly { try EchoServer(port: port).run() }
+        try mappingToExitFailure { try EchoServer(port: port).run() }
     }
 }
 
@@ -93,7 +93,7 @@ func printProgress(_ line: String) {
 }
 
 /// Runs `body`, and converts its errors to the one-line `ExitFailure` that all commands use: wrong usage, unavailable service or I/O.
-func failingClearly<Value>(_ body: () throws -> Value) throws -> Value {
+func mappingToExitFailure<Value>(_ body: () throws -> Value) throws -> Value {
     do {
         return try body()
     } catch let failure as BenchFailure {

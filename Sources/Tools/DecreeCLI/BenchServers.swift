@@ -91,7 +91,7 @@ struct TestbedOptions: ParsableArguments {
 
     /// Runs the benchmark and prints its report. Then throws an error if a figure is out of bounds.
     func run(_ benchmark: (Testbed) throws -> FindingReport) throws {
-        let failures: [String] = try failingClearly {
+        let failures: [String] = try mappingToExitFailure {
             try output.check()
             // Decree's servers run as processes of this same program.
             let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path

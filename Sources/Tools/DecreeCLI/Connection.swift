@@ -14,7 +14,7 @@ struct Connection: ParsableArguments {
 
     var access: NodeAccess {
         get throws(ExitFailure) {
-            try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? Self.ownEndpoint ?? SingleNode.usualEndpoint)
+            try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? Self.ownEndpoint ?? SingleNode.defaultEndpoint)
         }
     }
 

@@ -31,7 +31,7 @@ struct History: ParsableCommand {
 
     private var name: Bytes {
         get throws {
-            guard !key.hasLostBytes else { throw ValidationError("a key that is not UTF-8 needs --hex") }
+            guard !key.hasInvalidUTF8 else { throw ValidationError("a key that is not UTF-8 needs --hex") }
             guard hex else { return Bytes(key.utf8) }
             let digits = key.compactMap(\.hexDigitValue)
             guard digits.count == key.count, digits.count.isMultiple(of: 2) else {

@@ -69,8 +69,8 @@ struct KeyOptions: ParsableArguments {
     var database: Database?
 
     func validate() throws {
-        if keys.contains(where: \.hasLostBytes) { throw ValidationError("--keys takes only UTF-8: write ? for each other byte") }
-        guard !exactKey.contains(where: { $0.hasLostBytes || KeyText.unescaped($0) == nil }) else {
+        if keys.contains(where: \.hasInvalidUTF8) { throw ValidationError("--keys takes only UTF-8: write ? for each other byte") }
+        guard !exactKey.contains(where: { $0.hasInvalidUTF8 || KeyText.unescaped($0) == nil }) else {
             throw ValidationError("--exact-key takes UTF-8: write \\xNN for each other byte, and \\\\ for a backslash")
         }
     }
@@ -89,7 +89,7 @@ extension [String] {
 
 extension String {
     /// Whether an argument had invalid UTF-8. Swift replaces each such byte with U+FFFD, so the string would name a different key.
-    var hasLostBytes: Bool { unicodeScalars.contains("\u{FFFD}") }
+    var hasInvalidUTF8: Bool { unicodeScalars.contains("\u{FFFD}") }
 }
 
 extension Database: ExpressibleByArgument {

@@ -50,7 +50,7 @@ struct Serve: AsyncParsableCommand {
         }
         if let join {
             try JoinedCluster(access: login.access(endpoint: join), nodeName: local.name)
-                .takeFile(to: local.configurationPath, directory: local.directory) {
+                .fetchFile(to: local.configurationPath, directory: local.directory) {
                     LineOutput.standardError.write(LogLine.json($0) ?? "decree: \($0)")
                 }
         }

@@ -16,7 +16,7 @@ struct ChangeFollower {
     private let snapshotPath: String
     private let repairs: ExpiryRepair
     private var commands: CommandReader
-    private var progress = PeriodicLine()
+    private var progress = ThrottledProgressLine()
     private var changeCount: Int = 0
     /// The number of writes without deletions. Deletions continue in a source without clients, as its keys expire.
     private var writeCount: Int = 0
@@ -101,7 +101,7 @@ struct ChangeFollower {
                 try writer.save()
                 printNow("goes on at the promoted replica \(name)")
             }
-            let hasMore = try takeSome(before: end)
+            let hasMore = try writeNextChanges(before: end)
             let offset = commands.offset
             let trouble: String? = link.status.withLock { status in
                 writer.state.replication = status.replication
@@ -112,14 +112,14 @@ struct ChangeFollower {
             let behind = spool.end - offset
             progress.print(
                 trouble.map { "has lost the source, and tries again: \($0)" }
-                    ?? "follows: \(counted(count, "change")) written, \(PeriodicLine.size(behind)) behind, lag \(PeriodicLine.time(lag))")
+                    ?? "follows: \(counted(count, "change")) written, \(ThrottledProgressLine.size(behind)) behind, lag \(ThrottledProgressLine.time(lag))")
             if !hasMore, !isOver(offset) { spool.wait() }
         } while !isOver(commands.offset)
     }
 
     /// Writes all remaining changes in the spool, without contacting the source.
     mutating func drain() throws {
-        while try takeSome(before: .max) {}
+        while try writeNextChanges(before: .max) {}
         guard let repair = writer.state.repair, case let count = try repairs.changedKeys(since: repair, before: .max).count, count > 0
         else { return }
         try reader.refuse(
@@ -128,7 +128,7 @@ struct ChangeFollower {
     }
 
     /// Writes about 1 MiB of changes from the spool, up to `end`. Returns whether more may be waiting.
-    private mutating func takeSome(before end: Int) throws -> Bool {
+    private mutating func writeNextChanges(before end: Int) throws -> Bool {
         let limit = min(commands.offset + (1 << 20), end)
         let part = writer.state.done.part
         while commands.offset < limit, let ready = try commands.next() {

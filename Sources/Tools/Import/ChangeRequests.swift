@@ -41,13 +41,13 @@ struct ChangeRequests {
             return [[Bytes(word: "PEXPIREAT"), words[1], try time(words[2], of: name)]]
         // The condition stays, since it may have held for some of the fields only.
         case ("HEXPIRE", 6...), ("HPEXPIRE", 6...), ("HEXPIREAT", 6...), ("HPEXPIREAT", 6...):
-            let arguments = [words[1], try time(words[2], of: String(name.dropFirst()), isOfField: true)] + words[3...]
+            let arguments = [words[1], try time(words[2], of: String(name.dropFirst()), isForField: true)] + words[3...]
             let needsScript = times.hasLateFields && ["GT", "LT"].contains(words[3].uppercasedText)
             let head = needsScript ? ["EVAL", HeldTimes.comparingScript, "1"] : ["HPEXPIREAT"]
             return [head.map(Bytes.init(word:)) + arguments]
         case ("HSETEX", 6...), ("HGETEX", 5...):
             let fields = words[2...].firstIndex { $0.uppercasedText == "FIELDS" } ?? 2
-            return [Array(words[..<2]) + (try setOptions(words[2..<fields], isOfField: true)) + words[fields...]]
+            return [Array(words[..<2]) + (try setOptions(words[2..<fields], isForField: true)) + words[fields...]]
         case ("RESTORE", 4...), ("RESTORE-ASKING", 4...): return try restore(words)
         case ("XADD", 5...), ("XTRIM", 4...): return [withoutStreamOptions(words)]
         case ("XDELEX", 5...) where ["IDS", "KEEPREF"].contains(words[2].uppercasedText):
@@ -88,7 +88,7 @@ struct ChangeRequests {
     }
 
     /// Drops the conditions and `GET` from a write's options, and converts its expiry to `PXAT`.
-    private func setOptions(_ words: ArraySlice<Bytes>, isOfField: Bool = false) throws -> [Bytes] {
+    private func setOptions(_ words: ArraySlice<Bytes>, isForField: Bool = false) throws -> [Bytes] {
         var rest = words
         var options: [Bytes] = []
         while let word = rest.popFirst() {
@@ -96,7 +96,7 @@ struct ChangeRequests {
             case "NX", "XX", "FNX", "FXX", "GET": break
             case "IFEQ", "IFNE", "IFDEQ", "IFDNE": rest = rest.dropFirst()
             case let unit where Self.timeUnits.values.contains(unit):
-                options += [Bytes(word: "PXAT"), try time(rest.popFirst() ?? [], of: unit, isOfField: isOfField)]
+                options += [Bytes(word: "PXAT"), try time(rest.popFirst() ?? [], of: unit, isForField: isForField)]
             default: options.append(word)
             }
         }
@@ -104,8 +104,8 @@ struct ChangeRequests {
     }
 
     /// Converts an expiry argument to the absolute time to write. `name` is the command or option that determines its unit.
-    private func time(_ word: Bytes, of name: String, isOfField: Bool = false) throws -> Bytes {
-        times.word(try Self.instant(word, unit: Self.timeUnits[name] ?? name), isOfField: isOfField)
+    private func time(_ word: Bytes, of name: String, isForField: Bool = false) throws -> Bytes {
+        times.word(try Self.instant(word, unit: Self.timeUnits[name] ?? name), isForField: isForField)
     }
 
     /// Converts an expiry argument to milliseconds since 1970. Only Redis 6 and older propagate relative times.

@@ -17,7 +17,7 @@ package final class ClusterImport {
     private let folderPath: String
     private let target: ImportTarget
     private let startedAt: ContinuousClock.Instant = .now
-    private var progress = PeriodicLine()
+    private var progress = ThrottledProgressLine()
     private var writer: ImportWriter?
     /// Set if the source is one primary of a Redis Cluster that is imported as a whole.
     private var member: PrimaryGroup.Member?
@@ -58,7 +58,7 @@ package final class ClusterImport {
             guard options.takesAllPrimaries, let share = try server.share(), !share.others.isEmpty else {
                 return [[try currentFile(of: server)]]
             }
-            printNow("reads the Redis Cluster of the primaries \(SlotShare.list(share.primaries))")
+            printNow("reads the Redis Cluster of the primaries \(SlotOwnership.list(share.primaries))")
             return try share.primaries.map { [try currentFile(of: try server.server(of: $0))] }
         }
     }
@@ -77,21 +77,21 @@ package final class ClusterImport {
         return file
     }
 
-    private func share(of server: SourceServer) throws -> SlotShare? {
+    private func share(of server: SourceServer) throws -> SlotOwnership? {
         guard let share = try server.share() else { return nil }
         guard !share.isMigrating else {
             throw ExitFailure.unavailable("slots of a Redis Cluster are moving to or from \(server.address): let the resharding end first")
         }
         if !share.others.isEmpty, !options.takesAllPrimaries, member == nil {
             printNow(
-                "\(server.address) has only a part of a Redis Cluster, whose other primaries are \(SlotShare.list(share.others)): "
+                "\(server.address) has only a part of a Redis Cluster, whose other primaries are \(SlotOwnership.list(share.others)): "
                     + "run this for each, or once with --all-primaries")
         }
         return share
     }
 
     private func snapshot(of server: SourceServer, to path: String) throws -> (ReplicationStream, ImportState.Replication)? {
-        if let taken = try server.snapshot(to: path, progress: { progress.print("has received \(PeriodicLine.size($0))") }) { return taken }
+        if let taken = try server.snapshot(to: path, progress: { progress.print("has received \(ThrottledProgressLine.size($0))") }) { return taken }
         // Scans would overwrite the cluster's keys with their older values.
         guard !target.includes(server) else {
             throw ExitFailure.usage("--from: \(server.address) leads to the same cluster as --endpoint. Name the server of Redis")
@@ -119,7 +119,7 @@ package final class ClusterImport {
 
     private func survey(_ files: [SourceFile], by reader: ImportReader) throws -> [ImportReader.Survey] {
         let surveys: [ImportReader.Survey] = try files.map { file in
-            try reader.survey(file) { progress.print("has read \(PeriodicLine.share($0, of: file.byteCount))") }
+            try reader.survey(file) { progress.print("has read \(ThrottledProgressLine.share($0, of: file.byteCount))") }
         }
         func sum(_ count: KeyPath<ImportReader.Survey, Int>) -> Int { surveys.reduce(0) { $0 + $1[keyPath: count] } }
         let commands = sum(\.commandCount) > 0 ? ", and \(counted(sum(\.commandCount), "command")) after them" : ""
@@ -167,12 +167,12 @@ package final class ClusterImport {
     }
 
     /// Runs the import of one source. Returns the primaries of its Redis Cluster that are not cut over yet.
-    private func run(from state: ImportState?, _ folder: ImportFolder) throws -> [SlotShare.Primary] {
+    private func run(from state: ImportState?, _ folder: ImportFolder) throws -> [SlotOwnership.Primary] {
         switch source {
         case .files(let path): try load(try SourceFile.all(at: path), state, folder)
         case .server(let server): try follow(server, state, folder)
         }
-        let missing = try writer.map(ImportEnding(target: target).finish) ?? []
+        let missing = try writer.map(ImportCleanup(target: target).finish) ?? []
         folder.removeData()
         return missing
     }
@@ -185,7 +185,7 @@ package final class ClusterImport {
                     "\(folderPath) has an unfinished import of \(state.source) into \(state.cluster), and this one is of \(source): "
                         + "name another --data, or end that one with --cut-over or --abandon")
             }
-            if state.hasMovedSlots == true { throw SlotShare.moved(at: source) }
+            if state.hasMovedSlots == true { throw SlotOwnership.moved(at: source) }
             if let failure = state.failure, !options.skipsUnsupported { throw Self.stop(at: failure) }
             if state.phase != .finished { printNow("goes on with the import in \(folderPath)") }
             return state
@@ -242,7 +242,7 @@ package final class ClusterImport {
         for part in files.indices where part >= writer.state.done.part {
             let before = files[..<part].reduce(0) { $0 + $1.byteCount }
             try reader.read(files[part], part: part, surveys[part], into: writer) { offset in
-                progress.print("has copied \(PeriodicLine.share(before + offset, of: whole))")
+                progress.print("has copied \(ThrottledProgressLine.share(before + offset, of: whole))")
             }
         }
         try writer.flush()
@@ -267,7 +267,7 @@ package final class ClusterImport {
             state.replication = try? server.replication()
             return nil
         }
-        if server.demandsReplicas { printNow("\(server.address) counts the import for min-replicas-to-write: raise that by 1 meanwhile") }
+        if server.hasMinReplicasToWrite { printNow("\(server.address) counts the import for min-replicas-to-write: raise that by 1 meanwhile") }
         state.replication = replication
         state.listsAllHeldKeys = true
         return stream
@@ -282,7 +282,7 @@ package final class ClusterImport {
             _ = try begin(state, folder, reader)
             return
         }
-        let cutOver = CutOver(isOwnOption: options.cutsOver, folder: member?.group.folder ?? folderPath, member: member)
+        let cutOver = CutOver(isOnCommandLine: options.cutsOver, folder: member?.group.folder ?? folderPath, member: member)
         let current = options.isWithoutSource || member != nil ? server : SourceHistory(named: server, state: state).current
         let writer: ImportWriter
         if state.scanCount == nil, let replication = state.replication {
@@ -317,7 +317,7 @@ package final class ClusterImport {
             try writer.reached(ImportPosition(part: ChangeFollower.firstPart), database: files[0].streamDatabase)
             try writer.save()
             unlink(folder.snapshotPath)
-            printNow("has copied the snapshot in \(PeriodicLine.time(startedAt.duration(to: .now)))")
+            printNow("has copied the snapshot in \(ThrottledProgressLine.time(startedAt.duration(to: .now)))")
         }
         if !options.cutsOver, !options.isWithoutSource {
             printNow("follows \(server.address). To end: stop its clients, and run the same command with --cut-over")
@@ -341,14 +341,14 @@ package final class ClusterImport {
 
     // MARK: - Ending
 
-    private func report(skippedCount: Int, missing: [SlotShare.Primary]) throws {
+    private func report(skippedCount: Int, missing: [SlotOwnership.Primary]) throws {
         let skipped = skippedCount > 0 ? ", without \(counted(skippedCount, "key or command", plural: "keys or commands"))" : ""
         let count = try target.keyCount()
-        let outcome = "after \(PeriodicLine.time(startedAt.duration(to: .now)))\(skipped)"
+        let outcome = "after \(ThrottledProgressLine.time(startedAt.duration(to: .now)))\(skipped)"
         guard !missing.isEmpty else {
             return printNow("the import is complete \(outcome): cluster \(target.cluster.name) has \(counted(count, "key"))")
         }
-        printNow("this part of the Redis Cluster is imported \(outcome). These primaries are not cut over yet: \(SlotShare.list(missing))")
+        printNow("this part of the Redis Cluster is imported \(outcome). These primaries are not cut over yet: \(SlotOwnership.list(missing))")
     }
 
     /// Ends an import that can't be cut over. If its folder is lost, the import is found by its claim in the cluster.
@@ -356,15 +356,15 @@ package final class ClusterImport {
         let folder = try ImportFolder(folderPath)
         guard try folder.tryToLock() else { throw ExitFailure.unavailable("an import is using \(folderPath): stop it first") }
         let state = try? folder.readState()
-        let ending = ImportEnding(target: target)
+        let ending = ImportCleanup(target: target)
         var name: String
-        var share: SlotShare?
+        var share: SlotOwnership?
         switch source {
         case .server(let server):
             name = server.address.description
             if options.wantsAllPrimaries { share = try? server.share() }
         // The files may have changed since, or be gone.
-        case .files(let path): name = try (state?.isOfServer == false ? state?.source : nil) ?? Self.name(of: SourceFile.all(at: path))
+        case .files(let path): name = try (state?.isFromServer == false ? state?.source : nil) ?? Self.name(of: SourceFile.all(at: path))
         }
         if let state {
             try ending.abandon(state, of: name, in: folder)

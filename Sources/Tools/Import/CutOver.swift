@@ -1,12 +1,12 @@
 /// Tells an import when to stop following its source.
 struct CutOver {
     /// Whether this process was itself started with `--cut-over`.
-    let isOwnOption: Bool
+    let isOnCommandLine: Bool
     /// The folder in which another process asks for the cut-over.
     let folder: String
     let member: PrimaryGroup.Member?
 
-    var isWanted: Bool { isOwnOption || member?.isEnding == true || ImportFolder.isCutOverAskedFor(in: folder) }
+    var isWanted: Bool { isOnCommandLine || member?.isEnding == true || ImportFolder.isCutOverAskedFor(in: folder) }
 
     /// Returns whether to cut over now. `isQuiet` means that the source gets no writes, and that the cluster has all its changes.
     func isDue(isQuiet: Bool) -> Bool {

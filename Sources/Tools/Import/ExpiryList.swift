@@ -49,7 +49,7 @@ package final class ExpiryList {
         self.counts = counts
         if !isNew {
             guard let data = FileManager.default.contents(atPath: path) else {
-                throw ExitFailure.inputOutput("\(path) is missing: \(ImportState.beginAnew)")
+                throw ExitFailure.inputOutput("\(path) is missing: \(ImportState.startOverAdvice)")
             }
             data.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
                 var reader = ByteReader(bytes)
@@ -65,7 +65,7 @@ package final class ExpiryList {
     package var keysWithHeldFields: [Key] { entries.compactMap { $1.hasHeldFields ? $0 : nil } }
 
     /// Whether a key may have expired in the cluster.
-    package func hasLapsed(at now: Int64) -> Bool { firstExpiry <= now + Self.skewMilliseconds }
+    package func mayHaveExpiredKeys(at now: Int64) -> Bool { firstExpiry <= now + Self.skewMilliseconds }
 
     // MARK: - Requests
 

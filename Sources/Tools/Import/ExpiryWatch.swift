@@ -40,8 +40,8 @@ final class ExpiryWatch {
 
     /// Returns whether a key may have expired. If so, it records the writer's position as the start of a repair. So it must be called
     /// before that position advances.
-    @discardableResult func checkLapse(of writer: ImportWriter) throws -> Bool {
-        guard list.hasLapsed(at: now) else { return false }
+    @discardableResult func checkForExpiredKeys(of writer: ImportWriter) throws -> Bool {
+        guard list.mayHaveExpiredKeys(at: now) else { return false }
         let offset = writer.state.done.part < ChangeFollower.firstPart ? 0 : writer.state.done.offset
         writer.state.repair = writer.state.repair ?? ImportState.Repair(offset: offset, database: writer.state.database)
         writer.state.repair?.lapseCount += 1
@@ -51,7 +51,7 @@ final class ExpiryWatch {
 
     /// Reviews the keys that are due to expire. No request may be in flight.
     func review(for writer: ImportWriter) throws {
-        guard try checkLapse(of: writer) || reviewAt <= .now else { return }
+        guard try checkForExpiredKeys(of: writer) || reviewAt <= .now else { return }
         try readClock()
         try ImportTarget.forEachPage(of: list.dueKeys(at: now)) { names, database in try review(names, in: database, writer) }
         list.endReview()
@@ -76,7 +76,7 @@ final class ExpiryWatch {
         }
         try list.save()
         try writer.write(requests)
-        try checkLapse(of: writer)
+        try checkForExpiredKeys(of: writer)
         for (name, time) in zip(names, times) { list.review(database.stored(name), expiringAt: time, at: now) }
     }
 }

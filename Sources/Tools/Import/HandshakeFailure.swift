@@ -17,7 +17,7 @@ struct HandshakeFailure {
         }
         let text = cause.map { "\($0)" } ?? ""
         if text.contains("ALERT_PROTOCOL_VERSION") { return QueryError("\(address) speaks neither TLS 1.2 nor TLS 1.3") }
-        let chain = error.kind == .silence ? [] : shownChain()
+        let chain = error.kind == .silence ? [] : serverChain()
         guard let leaf = chain.first else {
             return QueryError("\(address) shows no certificate. If it does not use TLS, write redis://, without --source-tls")
         }
@@ -58,7 +58,7 @@ struct HandshakeFailure {
     }
 
     /// Returns the server's certificate chain, from a second handshake that is then aborted. No password is sent.
-    private func shownChain() -> [NIOSSLCertificate] {
+    private func serverChain() -> [NIOSSLCertificate] {
         guard let context = (try? NodeClient.context(of: access))?.context else { return [] }
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let shown: EventLoopPromise<[NIOSSLCertificate]> = loop.makePromise()

@@ -39,14 +39,14 @@ final class HeldTimes {
     init(isHolding: Bool) { self.isHolding = isHolding }
 
     /// Returns the argument to write for `time`, shifted into the band if times are held. Both are in milliseconds since 1970.
-    func word(_ time: Int64, isOfField: Bool = false) -> Bytes {
+    func word(_ time: Int64, isForField: Bool = false) -> Bytes {
         guard isHolding else { return Bytes(word: max(time, 1)) }
         guard time < band.count else {
-            if isOfField, time < Self.range.upperBound { hasLateFields = true }
+            if isForField, time < Self.range.upperBound { hasLateFields = true }
             // A true time must not fall into the range of held times.
             return Bytes(word: Self.range ~= time ? Self.range.lowerBound - 1 : time)
         }
-        if isOfField { hasHeldFields = true } else { hasHeldKeys = true }
+        if isForField { hasHeldFields = true } else { hasHeldKeys = true }
         return Bytes(word: max(time, 1) + band.lowerBound)
     }
 

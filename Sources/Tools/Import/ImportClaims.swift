@@ -28,7 +28,7 @@ struct ImportClaims {
             return slots.contains { $0 ~= slot }
         }
 
-        func isInCluster(of share: SlotShare?) -> Bool { share?.nodes.contains { $0 == node } ?? false }
+        func isInCluster(of share: SlotOwnership?) -> Bool { share?.nodes.contains { $0 == node } ?? false }
     }
 
     private static let name = Bytes(word: ImportWriter.markerName + "claims")
@@ -81,7 +81,7 @@ struct ImportClaims {
             throw .configuration("\(other.source) is being imported with another --data: go on with that import, or end it with --abandon")
         }
         if isSibling, other.slots != [], state.share?.others.contains(where: { $0.slots == other.slots }) == false {
-            throw SlotShare.moved(at: other.source)
+            throw SlotOwnership.moved(at: other.source)
         }
         guard state.isMerging || state.band != nil else {
             throw .configuration("the cluster has an import of \(other.source) already: add to it with --merge")
@@ -107,7 +107,7 @@ struct ImportClaims {
     }
 
     /// Marks the import as finished. Returns the primaries of the source's Redis Cluster that have no finished import.
-    func finish(_ state: ImportState) throws -> [SlotShare.Primary] {
+    func finish(_ state: ImportState) throws -> [SlotOwnership.Primary] {
         try change { claims in
             guard let own = claims.firstIndex(where: { $0.id == state.id }) else { return [] }
             claims[own].phase = .finished

@@ -21,7 +21,7 @@ final class ImportComparison {
 
     private let target: ImportTarget
     private let allowsOtherKeys: Bool
-    private var progress = PeriodicLine()
+    private var progress = ThrottledProgressLine()
     private var batch: [Asked] = []
     private var batchByteCount: Int = 0
     /// The first difference of the key whose answers are being judged.
@@ -46,7 +46,7 @@ final class ImportComparison {
         var libraries: Set<Bytes> = []
         for file in files {
             try file.readSnapshot { item, offset, reader in
-                progress.print("has compared \(PeriodicLine.share(before + offset, of: whole))")
+                progress.print("has compared \(ThrottledProgressLine.share(before + offset, of: whole))")
                 switch item {
                 case .library(let source): libraries.insert(source)
                 case .key(let key): try compare(key, &reader, hasExactTimes: file.hasExactTimes)

@@ -74,7 +74,7 @@ final class ImportFolder {
     static func read<Value: Decodable>(_ path: String) throws(ExitFailure) -> Value? {
         guard let data = FileManager.default.contents(atPath: path) else { return nil }
         guard let value = try? JSONDecoder().decode(Value.self, from: data) else {
-            throw .inputOutput("\(path) is damaged: \(ImportState.beginAnew)")
+            throw .inputOutput("\(path) is damaged: \(ImportState.startOverAdvice)")
         }
         return value
     }

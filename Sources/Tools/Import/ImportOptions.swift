@@ -16,11 +16,11 @@ package struct ImportOptions: Sendable {
     /// imported by a separate command.
     var takesAllPrimaries: Bool { !merges || wantsAllPrimaries }
     /// Whether to discard an existing import. With `--cut-over` it is finished instead, even if `--flush` is given too.
-    var beginsAnew: Bool { flushes && !cutsOver }
+    var startsOver: Bool { flushes && !cutsOver }
 
     /// The saved state to resume. Nil unless the folder has a single-source import that this command continues.
     func state(in folder: ImportFolder) throws -> ImportState? {
-        guard !beginsAnew, let state = try folder.readState() else { return nil }
+        guard !startsOver, let state = try folder.readState() else { return nil }
         return state.phase != .finished || cutsOver ? state : nil
     }
 

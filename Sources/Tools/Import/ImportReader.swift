@@ -114,7 +114,7 @@ struct ImportReader {
     func requests(for command: CommandReader.Command, part: Int) throws -> [ImportRequest]? {
         // These commands occur only during a slot migration. Skipping them would not bring the keys back.
         if limits.isMerging, ["RESTORE-ASKING", "CLUSTER", "TRIMSLOTS"].contains(command.words[0].uppercasedText) {
-            throw SlotShare.moved(at: "the source")
+            throw SlotOwnership.moved(at: "the source")
         }
         do {
             return try ChangeRequests(times: times).requests(for: command.words).enumerated().map { index, words in

@@ -69,7 +69,7 @@ struct ImportState: Codable, Hashable {
     }
 
     /// Advice for an import that can't continue. It qualifies `--flush`, which would also delete keys that no source has.
-    static let beginAnew: String = "begin anew, with --flush if the cluster has only this source's keys, and otherwise after --abandon"
+    static let startOverAdvice: String = "begin anew, with --flush if the cluster has only this source's keys, and otherwise after --abandon"
 
     /// Part of the markers' names.
     let id: String
@@ -84,7 +84,7 @@ struct ImportState: Codable, Hashable {
     /// The number of completed scans. Nil unless the source forbids replication, and is scanned instead.
     var scanCount: Int?
     /// The source's slots in a Redis Cluster, read before its snapshot.
-    var share: SlotShare?
+    var share: SlotOwnership?
     var hasMovedSlots: Bool?
     /// The `migrationCount` of a source outside a Redis Cluster, before its snapshot.
     var migrationCount: Int?
@@ -112,7 +112,7 @@ struct ImportState: Codable, Hashable {
     /// Describes a request that failed inside its transaction and stopped the import. No later run sends it again.
     var failure: String?
 
-    var isOfServer: Bool { replication != nil || scanCount != nil }
+    var isFromServer: Bool { replication != nil || scanCount != nil }
 
     func isOf(_ name: String) -> Bool { name == source || name == promotedSource }
 

@@ -13,7 +13,7 @@ import Foundation
 /// The cluster that an import or a key restore writes to. If a node fails, it fails over to another one.
 package final class ImportTarget {
     /// The error codes after which the same request may succeed.
-    private static let passingErrors: Set<QueryError.Code?> = [
+    private static let transientErrors: Set<QueryError.Code?> = [
         .unavailable, .busy, .tryagain, .indeterminate, .diskfull, .readonly, .stale,
     ]
 
@@ -90,7 +90,7 @@ package final class ImportTarget {
         let errors = all.compactMap(\.errorText).map(QueryError.init(reply:))
         if let error = errors.first(where: { $0.code == .indeterminate }) { throw error }
         for error in errors {
-            if Self.passingErrors.contains(error.code) { throw error }
+            if Self.transientErrors.contains(error.code) { throw error }
             if error.code == .noperm || error.code == .noauth {
                 throw ExitFailure.configuration("\(error): this command needs a user that may do everything")
             }
@@ -110,7 +110,7 @@ package final class ImportTarget {
 
     /// Sends requests that no marker guards. An unknown outcome is fatal instead of causing a failover, since the node could still execute
     /// them after later writes through another node.
-    func attemptWithoutLeaving(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
+    func attemptWithoutFailover(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
         let client = try client(0)
         client.send(Self.bytes(of: requests, in: database))
         do { return try replies(requests.count, from: client, seconds: max(waitSeconds, replySeconds)) } catch let error as QueryError
@@ -123,8 +123,8 @@ package final class ImportTarget {
         }
     }
 
-    func askWithoutLeaving(_ words: [Bytes], in database: Database) throws -> Reply {
-        try retrying { _ in try attemptWithoutLeaving([words], in: database)[0] }
+    func askWithoutFailover(_ words: [Bytes], in database: Database) throws -> Reply {
+        try retrying { _ in try attemptWithoutFailover([words], in: database)[0] }
     }
 
     /// The cluster's time, in milliseconds since 1970. This machine's clock may be wrong, and must not make a key count as expired.
@@ -156,7 +156,7 @@ package final class ImportTarget {
 
     func deleteEverything() throws {
         for words in [["FLUSHALL"], ["FUNCTION", "FLUSH"]] {
-            guard let error = try askWithoutLeaving(words.map(Bytes.init(word:)), in: .first).errorText else { continue }
+            guard let error = try askWithoutFailover(words.map(Bytes.init(word:)), in: .first).errorText else { continue }
             throw ExitFailure.unavailable("\(words[0]) fails: \(error)")
         }
     }

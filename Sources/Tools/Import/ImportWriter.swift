@@ -94,7 +94,7 @@ final class ImportWriter {
     /// Claims a band for the held times. Call it before creating the first request.
     func claimBand() throws {
         // A scan holds no times, but the claims also count the primaries of a Redis Cluster.
-        guard times.isHolding || state.isOfServer else { return }
+        guard times.isHolding || state.isFromServer else { return }
         times.hasLateFields = times.hasLateFields || state.hasLateFields == true
         if state.band == nil, let range = state.heldRange { return times.band = range }
         let claims = try ImportClaims(target, key: state.claimsKey)
@@ -114,11 +114,11 @@ final class ImportWriter {
     func reviewTimes() throws { try watch?.review(for: self) }
 
     /// Throws if the source's slots have changed or are migrating. In the stream, a key that moves to another primary looks deleted.
-    func checkSlots(_ current: SlotShare?, of server: SourceServer) throws {
+    func checkSlots(_ current: SlotOwnership?, of server: SourceServer) throws {
         if let current, !current.isMigrating, current.slots == state.share?.slots { return state.share = current }
         state.hasMovedSlots = true
         try save()
-        throw SlotShare.moved(at: server.address.description)
+        throw SlotOwnership.moved(at: server.address.description)
     }
 
     /// Records that all requests before `position` are done. None of them may still be waiting in the batch.
@@ -155,7 +155,7 @@ final class ImportWriter {
             markers = markers.filter { request.words[0].uppercasedText == "FLUSHDB" && $0.key.database != request.database }
         }
         try save()
-        let error = try target.askWithoutLeaving(request.words, in: request.database).errorText
+        let error = try target.askWithoutFailover(request.words, in: request.database).errorText
         if let error, !error.contains("Library not found") { try refuse(request.subject, error) }
         if deletesKeys { try claimBand() }
         try reached(request.position, database: Int64(request.database.number))
@@ -169,7 +169,7 @@ final class ImportWriter {
         size = (0, 0)
         try watch?.note(&requests, of: self)
         try write(requests)
-        try watch?.checkLapse(of: self)
+        try watch?.checkForExpiredKeys(of: self)
         try reached(last.position, database: Int64(last.database.number))
     }
 
@@ -264,7 +264,7 @@ final class ImportWriter {
             for mark in transaction.marks { markers[mark.lane] = mark.position }
             state.hasMarkers = true
             // A change may fail because its key expired in the cluster. The repair rewrites such keys, so the error is ignored.
-            try watch?.checkLapse(of: self)
+            try watch?.checkForExpiredKeys(of: self)
             if let repair = state.repair, repair.streamDatabase == nil, state.done.part >= ChangeFollower.firstPart { return nil }
             for case (let request, .error(let text)) in zip(requests, results) {
                 do { try refuse(request.subject, text) } catch {
@@ -324,7 +324,7 @@ final class ImportWriter {
     }
 
     private var lostKeys: ExitFailure {
-        .configuration("the cluster no longer has what the import in \(folder.path) has written: \(ImportState.beginAnew)")
+        .configuration("the cluster no longer has what the import in \(folder.path) has written: \(ImportState.startOverAdvice)")
     }
 
     /// Throws if another client has deleted a marker, as `FLUSHALL` does.

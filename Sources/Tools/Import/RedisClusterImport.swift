@@ -8,7 +8,7 @@ import Foundation
 struct RedisClusterImport {
     /// The file `primaries.json`. It is written before any key.
     private struct Record: Codable {
-        var primaries: [SlotShare.Primary]
+        var primaries: [SlotOwnership.Primary]
         /// The IDs of all nodes, which identify the Redis Cluster in a later run.
         var nodes: [String]
         var isFinished: Bool = false
@@ -31,7 +31,7 @@ struct RedisClusterImport {
         self.folder = folder
         self.target = target
         self.options = options
-        if !options.beginsAnew, let earlier: Record = try ImportFolder.read(folder.primariesPath), !earlier.isFinished || options.cutsOver {
+        if !options.startsOver, let earlier: Record = try ImportFolder.read(folder.primariesPath), !earlier.isFinished || options.cutsOver {
             record = earlier
             isNew = false
             isEnding = try Self.parts(of: folder).contains { [.finishing, .finished].contains(try $0.readState()?.phase) }
@@ -52,14 +52,14 @@ struct RedisClusterImport {
             throw Self.unfinished(record, in: folder)
         }
         guard Set(share.primaries.map(\.slots)) == Set(record.primaries.map(\.slots)) else {
-            throw SlotShare.moved(at: "the primaries \(SlotShare.list(record.primaries))")
+            throw SlotOwnership.moved(at: "the primaries \(SlotOwnership.list(record.primaries))")
         }
         record = Record(primaries: share.primaries, nodes: share.nodes)
     }
 
     private static func unfinished(_ record: Record, in folder: ImportFolder) -> ExitFailure {
         .configuration(
-            "\(folder.path) has an unfinished import of the Redis Cluster of \(SlotShare.list(record.primaries)): "
+            "\(folder.path) has an unfinished import of the Redis Cluster of \(SlotOwnership.list(record.primaries)): "
                 + "name another --data, or end that one with --cut-over or --abandon")
     }
 
@@ -75,7 +75,7 @@ struct RedisClusterImport {
 
     /// Frees the folder for an import of another kind.
     static func vacate(_ folder: ImportFolder, _ options: ImportOptions) throws {
-        if !options.beginsAnew, let record: Record = try ImportFolder.read(folder.primariesPath), !record.isFinished {
+        if !options.startsOver, let record: Record = try ImportFolder.read(folder.primariesPath), !record.isFinished {
             throw unfinished(record, in: folder)
         }
         try remove(from: folder)
@@ -94,7 +94,7 @@ struct RedisClusterImport {
 
     /// Runs the imports of all primaries. Returns the number of skipped keys and commands.
     mutating func run() throws -> Int {
-        printNow("imports the Redis Cluster of the primaries \(SlotShare.list(record.primaries))")
+        printNow("imports the Redis Cluster of the primaries \(SlotOwnership.list(record.primaries))")
         if isEnding, !record.isFinished { printNow("ends the cut-over that was interrupted. It copies no changes that came after it") }
         if isNew {
             folder.removeState()

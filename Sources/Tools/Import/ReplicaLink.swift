@@ -55,7 +55,7 @@ final class ReplicaLink: Sendable {
         let replication = status.withLock { $0.replication }
         var next = replication.offset + spool.end + 1
         let advice: String =
-            "Keep what has come with --cut-over --without-source. If the source still has its data, you can \(ImportState.beginAnew)"
+            "Keep what has come with --cut-over --without-source. If the source still has its data, you can \(ImportState.startOverAdvice)"
         if let offset = server.failoverOffset(of: replication.id), 0..<next ~= offset {
             guard hasNoChange(inLast: next - offset) else {
                 throw ExitFailure.unavailable(

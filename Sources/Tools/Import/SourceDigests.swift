@@ -29,7 +29,7 @@ struct SourceDigests {
     init(path: String) throws(ExitFailure) {
         let data = FileManager.default.contents(atPath: path) ?? Data()
         do { try data.withUnsafeBytes { try read($0) } } catch {
-            throw .inputOutput("\(path) is missing or damaged: \(ImportState.beginAnew)")
+            throw .inputOutput("\(path) is missing or damaged: \(ImportState.startOverAdvice)")
         }
     }
 

@@ -34,7 +34,7 @@ final class SourceScan {
     /// False if the server lacks `PEXPIRETIME`, which came with Redis 7.0.
     private(set) var hasExactTimes: Bool = true
     private var canMeasure: Bool = true
-    private var progress = PeriodicLine()
+    private var progress = ThrottledProgressLine()
 
     /// Runs the scan, and writes its file to `path`. Throws `QueryError` if another attempt may succeed.
     init(_ server: SourceServer, since earlier: SourceDigests?, to path: String) throws {
@@ -190,7 +190,7 @@ final class SourceScan {
         guard !found.hasRestarted(since: earlier) || 2 * lostCount <= earlier.keyCount else {
             throw ExitFailure.unavailable(
                 "\(server.address) has restarted, and lacks \(lostCount) of its \(earlier.keyCount) keys. "
-                    + "Keep what has come with --cut-over --without-source, or \(ImportState.beginAnew)")
+                    + "Keep what has come with --cut-over --without-source, or \(ImportState.startOverAdvice)")
         }
         let libraries = earlier.libraries.keys.filter { found.libraries[$0] == nil }
         changeCount += lostCount + libraries.count

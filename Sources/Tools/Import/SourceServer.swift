@@ -36,7 +36,7 @@ package struct SourceServer: Sendable {
     }
 
     /// Another node of the source's Redis Cluster. A certificate is more likely to have the node's name than its address.
-    func server(of primary: SlotShare.Primary) throws(ExitFailure) -> SourceServer {
+    func server(of primary: SlotOwnership.Primary) throws(ExitFailure) -> SourceServer {
         guard let colon = primary.address.lastIndex(of: ":"), let port = UInt16(primary.address[colon...].dropFirst()), port > 0 else {
             throw .unavailable("\(address) knows no address for a primary of its Redis Cluster: see CLUSTER NODES")
         }
@@ -65,7 +65,7 @@ package struct SourceServer: Sendable {
     }
 
     /// Whether `min-replicas-to-write` is set.
-    var demandsReplicas: Bool { (try? info("replication"))?["min_slaves_good_slaves"] != nil }
+    var hasMinReplicasToWrite: Bool { (try? info("replication"))?["min_slaves_good_slaves"] != nil }
 
     /// The server's primary. Nil unless the server is a replica that is connected to it.
     private func primary() throws(QueryError) -> SourceServer? {
@@ -106,7 +106,7 @@ package struct SourceServer: Sendable {
     }
 
     /// The server's slots. Nil unless it is a node of a Redis Cluster.
-    func share() throws(ExitFailure) -> SlotShare? {
+    func share() throws(ExitFailure) -> SlotOwnership? {
         guard var share = try ownShare() else { return nil }
         do {
             if try primary()?.ownShare()?.isMigrating == true { share.isMigrating = true }
@@ -122,13 +122,13 @@ package struct SourceServer: Sendable {
         return try connect().askIfAllowed(["HELLO", "2"])?.items.contains { $0.text == "cluster" } ?? false
     }
 
-    private func ownShare() throws(ExitFailure) -> SlotShare? {
+    private func ownShare() throws(ExitFailure) -> SlotOwnership? {
         do throws(QueryError) { guard try isInCluster() else { return nil } } catch {
             throw .unavailable("the source can't be asked: \(error)")
         }
         do throws(QueryError) {
             let text = try connect().ask(["CLUSTER", "NODES"], timeoutSeconds: 10).text ?? ""
-            guard let share = SlotShare(nodes: text) else { throw QueryError("the answer to CLUSTER NODES has an unknown form") }
+            guard let share = SlotOwnership(nodes: text) else { throw QueryError("the answer to CLUSTER NODES has an unknown form") }
             return share
         } catch {
             throw .unavailable("\(address) is in a Redis Cluster, and does not name its slots: \(error). Its user needs +cluster|nodes")

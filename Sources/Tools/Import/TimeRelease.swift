@@ -12,9 +12,9 @@ struct TimeRelease {
     let others: [ImportClaims.Claim]
     let includesFields: Bool
 
-    private static let keysOfScript: Int = 250
+    private static let keysPerScriptMax: Int = 250
     /// The most bytes of strings per script call, since the script's log entry has a hash of each string that it uses.
-    private static let bytesOfScript: Int64 = 1 << 20
+    private static let bytesPerScriptMax: Int64 = 1 << 20
     private var released: String {
         """
         local function released(time)
@@ -105,7 +105,7 @@ struct TimeRelease {
         var batches: [[Bytes]] = []
         var byteCount: Int64 = 0
         for (key, length) in keys {
-            if batches.last.map({ $0.count >= keysOfScript || byteCount >= bytesOfScript }) ?? true {
+            if batches.last.map({ $0.count >= keysPerScriptMax || byteCount >= bytesPerScriptMax }) ?? true {
                 batches.append([])
                 byteCount = 0
             }

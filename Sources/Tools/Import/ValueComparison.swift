@@ -42,7 +42,7 @@ struct ValueComparison {
         guard chunk.count > 0 || { if case .streamEnd = chunk { true } else { false } }() else { return [] }
         switch chunk {
         case .string(let value):
-            return [question("GET") { $0 == .bulk(value) || Self.countsAlike(value, $0.bulk) ? nil : "has another value" }]
+            return [question("GET") { $0 == .bulk(value) || Self.isSameHyperLogLog(value, $0.bulk) ? nil : "has another value" }]
         case .list(let items):
             lengthCommand = "LLEN"
             let range = [Bytes(word: count), Bytes(word: count + items.count - 1)]
@@ -76,7 +76,7 @@ struct ValueComparison {
     }
 
     /// Equal HyperLogLogs may differ in their bytes.
-    private static func countsAlike(_ value: Bytes, _ other: Bytes?) -> Bool {
+    private static func isSameHyperLogLog(_ value: Bytes, _ other: Bytes?) -> Bool {
         HyperLogLog(value).map { $0 == other.flatMap(HyperLogLog.init) } ?? false
     }
 

@@ -31,7 +31,7 @@ final class CurrentTable {
     private var chosenUpTo: Slot
     private var avoidsCopy: Bool = false
     private let key: Key?
-    private let tail: UnwrittenLog
+    private let tail: UnflushedEntries
     private let scratch: SQLScratch
 
     /// An idle node writes its table within this time.
@@ -49,7 +49,7 @@ final class CurrentTable {
         let progress = try Self.advising { () throws(StorageError) in
             if let replica = shard.replica { try replica.table() } else { try StoredTable(path: shard.path) }
         }
-        tail = try UnwrittenLog(of: shard.replica, after: progress, key: key)
+        tail = try UnflushedEntries(of: shard.replica, after: progress, key: key)
         name = shard.name
         replica = shard.replica
         original = shard.path

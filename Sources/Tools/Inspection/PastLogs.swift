@@ -6,24 +6,24 @@ import DecreeStorage
 
 /// The logs of a continuous backup or of a node's directory, each with a table to replay it on. A node's logs count as one generation.
 package struct PastLogs {
-    package let generations: [FollowedLogs.Generation]
+    package let generations: [ContinuousBackupLogs.Generation]
     /// Warnings for the user about logs that end early.
     package let warnings: [String]
     /// The caller must keep this for as long as it reads the logs.
-    package let hold: GenerationHold?
+    package let hold: GenerationReadLock?
 
     /// Opens the logs that cover the commands since `time`, or else the named ones, if the source has them. Copies go into `directory`.
     package init(_ path: String, since time: UInt64?, with names: [CommandName], in directory: String) throws {
         switch try DataPath(path) {
         case .followed(let path):
-            let since = try time ?? names.compactMap { try FollowedLogs.time(before: $0, in: path) }.min() ?? .max
-            let logs = try FollowedLogs(in: path, since: since)
+            let since = try time ?? names.compactMap { try ContinuousBackupLogs.time(before: $0, in: path) }.min() ?? .max
+            let logs = try ContinuousBackupLogs(in: path, since: since)
             (generations, warnings, hold) = (logs.generations, logs.warnings, logs.hold)
         case .node, .replica:
             let scratch = SQLScratch(in: directory)
             let source = try SQLSource(path, scratch)
             let stretches = try source.shards().withKeys.compactMap(\.replica).map { try Self.stretch(of: $0, scratch) }
-            generations = [FollowedLogs.Generation(cluster: source.cluster, stretches: stretches, times: 0...0, isContinuation: false)]
+            generations = [ContinuousBackupLogs.Generation(cluster: source.cluster, stretches: stretches, times: 0...0, isContinuation: false)]
             (warnings, hold) = ([], nil)
         case .backup, .file, .tableWithoutLog:
             throw ExitFailure.configuration("\(path) has no log: name the directory of a node, or of decree backup --follow")

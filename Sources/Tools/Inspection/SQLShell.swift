@@ -13,7 +13,7 @@ package struct SQLShell {
     private typealias Part = SQLTables.Part
 
     /// Up to this size of the logs, `writes` is built without being requested. Reading that much takes about a second.
-    private static let unaskedLedgerBytesMax: UInt64 = 32 << 20
+    private static let autoWritesViewBytesMax: UInt64 = 32 << 20
 
     private let source: SQLSource
     private let only: [String]
@@ -75,7 +75,7 @@ package struct SQLShell {
             file = try writesFile(of: parts, key: key, scratch)
         } else if named == nil {
             do {
-                if try logBytes(of: parts) <= Self.unaskedLedgerBytesMax { file = try writesFile(of: parts, key: nil, scratch) }
+                if try logBytes(of: parts) <= Self.autoWritesViewBytesMax { file = try writesFile(of: parts, key: nil, scratch) }
                 if file == nil { hint = [SQLViews.refusal(of: "writes", "the logs are long: run decree sql --writes")] }
             } catch let error as StorageError where error.kind == .full || error.kind == .inputOutput {
                 hint = [SQLViews.refusal(of: "writes", error.description)]
@@ -119,7 +119,7 @@ package struct SQLShell {
     private func writesFile(of parts: [Part], key: [UInt8]?, _ scratch: SQLScratch) throws -> String {
         let view = try WritesView(key: key, since: since, scratch)
         if let rewind = source.past?.rewind, case .followed(let path) = try DataPath(source.path) {
-            try view.add(FollowedLogs(in: path, since: since, through: source.generation), upTo: rewind, only: only)
+            try view.add(ContinuousBackupLogs(in: path, since: since, through: source.generation), upTo: rewind, only: only)
         } else {
             try view.add(parts.map(\.table))
         }

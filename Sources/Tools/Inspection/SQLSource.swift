@@ -113,7 +113,7 @@ struct SQLSource {
     /// Nil if no map says which shards exist.
     func lacking(_ transfers: [String: KeyTransfers]) -> [String]? {
         guard let cluster else { return nil }
-        let held: [KeyBounds] = KeyHolders(transfers).ranges.flatMap { (name, ranges) -> [KeyBounds] in
+        let held: [KeyBounds] = KeyOwnership(transfers).ranges.flatMap { (name, ranges) -> [KeyBounds] in
             guard transfers[name]?.incoming == nil else { return ranges }
             // A table that does not know its range yet claims all keys.
             return cluster.shards.filter { $0.name == name && $0.source == nil }.map { KeyBounds(cluster.history.firstRange(of: $0)) }

@@ -49,7 +49,7 @@ struct SQLTables {
             )
         }
         if let keys = source.past?.keys { return tables.map { ($0, keys.ranges[$0.name] ?? []) } }
-        let holders = source.cluster.map { KeyHolders(transfers, laggingIn: $0) } ?? KeyHolders(transfers)
+        let holders = source.cluster.map { KeyOwnership(transfers, laggingIn: $0) } ?? KeyOwnership(transfers)
         return tables.map { table in
             let hasOtherRows = Self.isMoving(table.progress.keyTransfers) || holders.lagging.contains(table.name)
             return (table, hasOtherRows ? holders.ranges[table.name] ?? [] : nil)

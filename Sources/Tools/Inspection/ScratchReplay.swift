@@ -17,7 +17,7 @@ package final class ScratchReplay {
 
     /// The caller fills this with the table that the next log continues.
     let table: BackupTable
-    private var progress = PeriodicLine()
+    private var progress = ThrottledProgressLine()
 
     init(_ scratch: SQLScratch) throws { table = BackupTable(path: try scratch.path(), environment: Self.environment) }
 

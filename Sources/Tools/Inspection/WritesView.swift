@@ -57,7 +57,7 @@ final class WritesView {
 
     /// Adds the writes of a continuous backup, up to the instant that `rewind` reached. It replays the logs, since only that shows which
     /// writes were refused.
-    func add(_ logs: FollowedLogs, upTo rewind: Rewind, only: [String]) throws {
+    func add(_ logs: ContinuousBackupLogs, upTo rewind: Rewind, only: [String]) throws {
         defer { withExtendedLifetime(logs.hold) {} }
         (logs.warnings + [logs.reach]).forEach(printWarning)
         let replay = try ScratchReplay(scratch)

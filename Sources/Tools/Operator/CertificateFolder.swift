@@ -48,7 +48,7 @@ package struct CertificateFolder {
 
     /// The validity period of new certificates, limited by the authority's own. Throws if the authority can't issue a valid certificate.
     private func validDays(by maker: CertificateMaker) throws(ExitFailure) -> Int {
-        guard maker.hasOwnKey else {
+        guard maker.keyMatchesCertificate else {
             throw .configuration("\(path)/authority.key is not the key of the first certificate in authority.pem")
         }
         let advice = "see \"A new authority\" in docs/security.md"

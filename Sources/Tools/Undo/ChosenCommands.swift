@@ -52,7 +52,7 @@ struct ChosenCommands {
     /// The shards with a chosen command, and those to which keys move.
     private(set) var shardsToReplay: Set<String> = []
     /// The keys of the chosen commands that precede the oldest table, so that their former values are unknown.
-    private(set) var keysWithoutPast: Set<Key> = []
+    private(set) var keysWithUnknownFormerValue: Set<Key> = []
     /// Why some chosen commands can't be undone completely.
     private(set) var shortfalls: [String] = []
     /// The range of the chosen commands' stamps.
@@ -80,7 +80,7 @@ struct ChosenCommands {
                 "the source has no command \(name): name one as decree history prints it, or give a source with an older log")
         }
         if hasPartOfBatchAcrossShards { try widenToWholeBatches(in: logs, meanwhile: meanwhile) }
-        if ids.isEmpty { shardsToReplay = [] } else { try findPartsWithoutPast(in: logs, meanwhile: meanwhile) }
+        if ids.isEmpty { shardsToReplay = [] } else { try findUnreplayableParts(in: logs, meanwhile: meanwhile) }
     }
 
     func id(of origin: CommandOrigin, in shard: String) -> ID { ID(origin, inShard: shardNumbers[shard] ?? 0) }
@@ -181,13 +181,13 @@ struct ChosenCommands {
 
     /// Finds the chosen commands that can't be replayed. This takes a second pass, since a transaction may have been chosen for its part in
     /// a later log.
-    private mutating func findPartsWithoutPast(in logs: [ShardLog], meanwhile: (ShardLog, Slot) throws -> Void) throws {
+    private mutating func findUnreplayableParts(in logs: [ShardLog], meanwhile: (ShardLog, Slot) throws -> Void) throws {
         var lackingShards: [TransactionID: Set<String>] = [:]
         for log in logs {
-            let lastWithoutPast = log.first.snapshotSlot ?? Slot(.max)
-            guard hasTransactionAcrossShards || log.parts[0].start < lastWithoutPast else { continue }
+            let lastUnreplayableSlot = log.first.snapshotSlot ?? Slot(.max)
+            guard hasTransactionAcrossShards || log.parts[0].start < lastUnreplayableSlot else { continue }
             try log.forEachEntry(meanwhile: meanwhile) { row in
-                guard case .command(let bytes) = row.entry.content, row.slot <= lastWithoutPast || SessionCommand.isCommit(bytes),
+                guard case .command(let bytes) = row.entry.content, row.slot <= lastUnreplayableSlot || SessionCommand.isCommit(bytes),
                     let entry = row.entry.command
                 else { return }
                 var origin = CommandOrigin(slot: row.slot, stamp: row.entry.stamp, of: entry)
@@ -198,7 +198,7 @@ struct ChosenCommands {
                 for command in entry.mutation.loggedCommands {
                     origin.position = command.position
                     guard contains(origin, in: log.shard) else { continue }
-                    keysWithoutPast.formUnion(command.writtenKeys)
+                    keysWithUnknownFormerValue.formUnion(command.writtenKeys)
                     if command.writes.contains(where: \.isFlush) {
                         shortfalls.append("no table tells which keys the flush at \(CommandName(shard: log.shard, origin)) has deleted")
                     }

@@ -58,7 +58,7 @@ final class LaterWrites {
     }
 
     /// Whether the key's writes may be in a log that is not being read.
-    func mayHaveMissed(_ key: Key) -> Bool {
+    func mayHaveMissedWrites(_ key: Key) -> Bool {
         !shards.contains { !$1.hasHandedKeysOver && $1.transfers.serves(key) && tails.log(of: $0) != nil }
     }
 

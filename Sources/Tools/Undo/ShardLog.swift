@@ -19,7 +19,7 @@ struct ShardLog {
 
     /// Returns the shards' logs for each period between gaps, oldest first. Within a period, keys move only to shards later in the list.
     static func periods(in past: PastLogs, _ tails: LogTails) -> [[ShardLog]] {
-        var periods: [[FollowedLogs.Generation]] = []
+        var periods: [[ContinuousBackupLogs.Generation]] = []
         for generation in past.generations { periods.append(((generation.isContinuation ? periods.popLast() : nil) ?? []) + [generation]) }
         var all = periods.map(logs)
         for (index, own) in (all.last ?? []).enumerated() {
@@ -29,7 +29,7 @@ struct ShardLog {
         return all
     }
 
-    private static func logs(in generations: [FollowedLogs.Generation]) -> [ShardLog] {
+    private static func logs(in generations: [ContinuousBackupLogs.Generation]) -> [ShardLog] {
         let names = generations.reduce([:]) { $0.merging($1.cluster?.nodeNames ?? [:]) { $1 } }
         let order = generations.last?.cluster?.history.shards.map(\.name) ?? []
         let logs: [ShardLog] = Dictionary(grouping: generations.flatMap(\.stretches), by: \.shard).values.map { stretches in

@@ -24,7 +24,7 @@ final class ShardReplay: WriteObserver {
 
     /// Commands whose reply tells the client that they found nothing to do, so they count as writes only if they change a key. Workers send
     /// them to empty queues all the time.
-    private static let takingCommands: Set<String> = [
+    private static let consumingCommands: Set<String> = [
         "LPOP", "RPOP", "LMPOP", "LMOVE", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "SPOP", "SMOVE", "XREADGROUP", "XCLAIM", "XAUTOCLAIM",
     ]
     private static let keysPerPage = 1000
@@ -57,7 +57,7 @@ final class ShardReplay: WriteObserver {
     func run(_ log: ShardLog, meanwhile: @escaping (Slot) throws -> Void) throws -> KeyTransfers {
         var observer = BackupTable.ReplayObserver()
         observer.tracer = WriteTracer(self)
-        observer.onSlotApplied = { [self] slot in try? keepingFailure { try meanwhile(slot) } }
+        observer.onSlotApplied = { [self] slot in try? recordingFailure { try meanwhile(slot) } }
         for part in log.parts {
             do { try table.rollForward(part.log, through: part.end, observer) } catch { throw failure ?? error }
             if let failure { throw failure }
@@ -75,7 +75,7 @@ final class ShardReplay: WriteObserver {
         return transfers
     }
 
-    private func keepingFailure(_ body: () throws -> Void) throws {
+    private func recordingFailure(_ body: () throws -> Void) throws {
         do { try body() } catch {
             failure = failure ?? error
             throw error
@@ -84,7 +84,7 @@ final class ShardReplay: WriteObserver {
 
     func willWrite(_ write: TracedWrite, in transfers: KeyTransfers, rows: () -> any ReadableRows) throws {
         var begun = BegunWrite(isChosen: chosen.contains(write.origin, in: shard))
-        if begun.isChosen { try keepingFailure { try look(before: write.operations, &begun, transfers, rows()) } }
+        if begun.isChosen { try recordingFailure { try look(before: write.operations, &begun, transfers, rows()) } }
         begunWrites[write.runsAt] = begun
     }
 
@@ -137,7 +137,7 @@ final class ShardReplay: WriteObserver {
             former.add(value, of: key)
             hasChanged = true
         }
-        if hasChanged, !exchange(&begun.isReported, with: true) { try keepingFailure { try onChosenChange(write) } }
+        if hasChanged, !exchange(&begun.isReported, with: true) { try recordingFailure { try onChosenChange(write) } }
     }
 
     /// Marks the keys of a write even if it changed nothing: a second `DEL` of a key still promises that the key is gone.
@@ -149,7 +149,7 @@ final class ShardReplay: WriteObserver {
                 }
             }
             let keys = operation.writtenKeys.filter { former.contains($0) && !former.isWrittenSince($0) }
-            if !keys.isEmpty, !operation.commandNames.contains(where: Self.takingCommands.contains) { keys.forEach(former.markAsWritten) }
+            if !keys.isEmpty, !operation.commandNames.contains(where: Self.consumingCommands.contains) { keys.forEach(former.markAsWritten) }
         }
     }
 }

@@ -41,7 +41,7 @@ package struct Undo {
                 let toolKeys = ToolKeys()
                 let past = try UndoReplay(
                     choice, in: logs, tails, toolKeys, report, now: UInt64(clamping: target.time()), directory: directory)
-                let keys = (past.former.keys + past.keysWithoutPast.filter { !past.former.contains($0) }).sorted { $0.precedes($1) }
+                let keys = (past.former.keys + past.keysWithUnknownFormerValue.filter { !past.former.contains($0) }).sorted { $0.precedes($1) }
                 var undo = Undo(
                     options: options, choice: choice, target: target, report: report, toolKeys: toolKeys, past: past, keys: keys)
                 try undo.run(tails)
@@ -59,23 +59,23 @@ package struct Undo {
         if hasChanges, options.isConfirmed { try carryOut() }
         let missed = missedKeys(tails)
         missed.map(report.note)
-        if past.hasBlindSpot, actions.contains(.conflict) {
+        if past.hasLogGap, actions.contains(.conflict) {
             report.note(
                 "the source's logs have a gap behind the chosen commands, so keys count as conflicts that may not have been written")
         }
         if hasChanges, !options.isConfirmed { report.note("NOTHING HAS CHANGED: run it again with --yes" + exactSpan) }
         try report.finish(keys, actions, isDone: options.isConfirmed)
-        try requireWholeResult(hasMissedKeys: missed != nil)
+        try requireCompleteResult(hasMissedKeys: missed != nil)
     }
 
     private func isConflict(_ key: Key) -> Bool {
-        !options.overwritesConflicts && (past.former.isWrittenSince(key) || past.later.hasWritten(key) || past.later.mayHaveMissed(key))
+        !options.overwritesConflicts && (past.former.isWrittenSince(key) || past.later.hasWritten(key) || past.later.mayHaveMissedWrites(key))
     }
 
     private func plan(_ tails: LogTails) throws -> [UndoAction] {
         let now = try target.time()
         var comparison = KeyComparison(with: target)
-        for key in keys where !past.keysWithoutPast.contains(key) {
+        for key in keys where !past.keysWithUnknownFormerValue.contains(key) {
             if try !comparison.add(past.former.value(of: key, now: now)) { try comparison.add(absent: key) }
             try tails.keepUp()
         }
@@ -97,7 +97,7 @@ package struct Undo {
 
     /// A note about keys that count as conflicts only because their last writes are unknown.
     private func missedKeys(_ tails: LogTails) -> String? {
-        let count = zip(keys, actions).count { $1 == .conflict && past.later.mayHaveMissed($0) }
+        let count = zip(keys, actions).count { $1 == .conflict && past.later.mayHaveMissedWrites($0) }
         guard count > 0 else { return nil }
         let reason = tails.problems.min { $0.key < $1.key }.map { "\($0): \($1)" } ?? "keys move to another shard"
         return "the last writes of \(counted(count, "key")) are not known, so they count as conflicts (\(reason))"
@@ -113,7 +113,7 @@ package struct Undo {
             lateConflicts.formUnion(changed)
             return changed
         }
-        var progress = PeriodicLine()
+        var progress = ThrottledProgressLine()
         let count = actions.count(where: \.changesKey)
         for (index, key) in zip(keys, actions).lazy.filter(\.1.changesKey).map(\.0).enumerated() {
             if let value = try past.former.value(of: key, now: now) { try writer.write(value) } else { try writer.delete(key) }
@@ -140,7 +140,7 @@ package struct Undo {
         return " --since \(TimeText.of(exact.lowerBound)) --until \(TimeText.of(exact.upperBound))"
     }
 
-    private func requireWholeResult(hasMissedKeys: Bool) throws(ExitFailure) {
+    private func requireCompleteResult(hasMissedKeys: Bool) throws(ExitFailure) {
         let unknownCount = actions.count { $0 == .unknown }
         guard unknownCount == 0 else {
             throw .unavailable(

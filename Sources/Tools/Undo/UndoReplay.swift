@@ -12,13 +12,13 @@ import DecreeStorage
 struct UndoReplay {
     let former: FormerValues
     let later: LaterWrites
-    let keysWithoutPast: Set<Key>
+    let keysWithUnknownFormerValue: Set<Key>
     let countsInSpan: [String: Int]
     let chosenTimes: ClosedRange<UInt64>?
     /// Why the source may lack chosen commands, or parts of them.
     private(set) var shortfalls: [String]
     /// Whether some keys count as written only because the logs lack a part of their history.
-    private(set) var hasBlindSpot = false
+    private(set) var hasLogGap = false
 
     init(
         _ choice: CommandChoice, in past: PastLogs, _ tails: LogTails, _ toolKeys: ToolKeys, _ report: UndoReport, now: UInt64,
@@ -28,7 +28,7 @@ struct UndoReplay {
     {
         defer { withExtendedLifetime(past.hold) {} }
         let periods = ShardLog.periods(in: past, tails)
-        var progress = PeriodicLine()
+        var progress = ThrottledProgressLine()
         let chosen = try ChosenCommands(choice, in: periods.flatMap(\.self), now: now) { log, slot in
             progress.print("has searched \(log.progress(at: slot))")
             try tails.keepUp()
@@ -36,14 +36,14 @@ struct UndoReplay {
         tails.stop(allBut: chosen.shardsToReplay)
         former = FormerValues(try ValueSpool(path: "\(directory)/values", meanwhile: tails.keepUp))
         later = LaterWrites(tails, former, toolKeys)
-        keysWithoutPast = chosen.keysWithoutPast.filter { !ToolKeys.isMark($0) && !ToolKeys.isDraft($0) }
+        keysWithUnknownFormerValue = chosen.keysWithUnknownFormerValue.filter { !ToolKeys.isMark($0) && !ToolKeys.isDraft($0) }
         countsInSpan = chosen.countsInSpan
         chosenTimes = chosen.times
         shortfalls = try past.warnings + chosen.shortfalls + (choice.span.map { try Self.gaps(in: $0.times, past, tails) } ?? [])
         let table = BackupTable(path: "\(directory)/table.sqlite", environment: ScratchReplay.environment)
         for (index, logs) in periods.enumerated() {
             // During a gap in the logs, any key may have been written.
-            if former.markAsWritten(where: { _ in true }) { hasBlindSpot = true }
+            if former.markAsWritten(where: { _ in true }) { hasLogGap = true }
             for log in logs where chosen.shardsToReplay.contains(log.shard) && log.first.snapshotSlot != nil {
                 try tails.keepUp(during: { [copy = log.first.copySnapshot] in try copy(table) })
                 let replay = ShardReplay(of: log.shard, on: table, chosen, former) { write in
@@ -56,7 +56,7 @@ struct UndoReplay {
                     try tails.keepUp()
                 }
                 for departure in transfers.all where departure.hasLeft && !chosen.isFollowed(departure, from: log.shard) {
-                    if former.markAsWritten(where: departure.keys.contains) { hasBlindSpot = true }
+                    if former.markAsWritten(where: departure.keys.contains) { hasLogGap = true }
                 }
                 if index == periods.count - 1 { later.follow(log.shard, after: log.end, serving: transfers) }
                 if replay.hasUnfinishedChosenCommand {

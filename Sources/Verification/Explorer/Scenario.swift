@@ -123,7 +123,7 @@ extension Settings {
         settings.electionJitter = .zero
         settings.heartbeatInterval = .zero
         settings.alpha = 8
-        settings.fillingEntriesMax = 0
+        settings.openNoOperationsMax = 0
         settings.pacesCatchUp = false
         settings.backsOff = false
         return settings
@@ -132,7 +132,7 @@ extension Settings {
     /// Settings under which a learner has caught up with its first reply, and a configuration governs two slots later.
     static var changing: Settings {
         var settings = timeless.with(alpha: 2)
-        settings.handoverSteadiness = .zero
+        settings.handoverStableTime = .zero
         return settings
     }
 
@@ -140,7 +140,7 @@ extension Settings {
     var everywhere: Settings {
         var settings = self
         settings.reads = .everywhere
-        settings.handoverSteadiness = TimeSpan(nanoseconds: 20 * Scenario.unit)
+        settings.handoverStableTime = TimeSpan(nanoseconds: 20 * Scenario.unit)
         return settings
     }
 

@@ -74,10 +74,10 @@ struct Turn {
         switch message {
         case .accept(let message):
             ballot = message.ballot
-            first = message.ballotFirst
+            first = message.ballotFirstSlot
         case .heartbeat(let message):
             ballot = message.ballot
-            first = message.ballotFirst
+            first = message.ballotFirstSlot
         default: return
         }
         if state.heard.map({ $0.ballot < ballot }) ?? true { state.heard = ReplicaState.Heard(ballot: ballot, first: first) }
@@ -215,7 +215,7 @@ extension Envelope {
             saying(
                 .heartbeat(
                     Heartbeat(
-                        ballot: message.ballot, ballotFirst: message.ballotFirst, chosenUpTo: message.chosenUpTo, sentAt: message.sentAt,
+                        ballot: message.ballot, ballotFirstSlot: message.ballotFirstSlot, chosenUpTo: message.chosenUpTo, sentAt: message.sentAt,
                         lease: message.lease, lastAcknowledged: message.lastAcknowledged, answeredProbe: nil,
                         quiescenceOffer: message.quiescenceOffer)))
         case .heartbeatReply(let message):

@@ -7,7 +7,7 @@ extension Group {
             // This is a retry. The promise is durable already, or is sent once it is. Split it into the same parts as before, whatever slot
             // the candidate asks from now, since parts of two answers may mix.
             if let durable = durability.lastPromise, case .promise(message.ballot, candidate, let from) = durable.claim {
-                sendPromise(message.ballot, to: candidate, from: from, restingOn: durable, received: message.received, &output)
+                sendPromise(message.ballot, to: candidate, from: from, backedBy: durable, received: message.received, &output)
             }
             return
         }
@@ -39,7 +39,7 @@ extension Group {
 
     /// Sends the parts of the promise that `received` asks for (see `Prepare.received`).
     mutating func sendPromise(
-        _ ballot: Ballot, to candidate: NodeID, from: Slot, restingOn durable: DurableClaim, received: UInt16? = nil, _ output: inout Output
+        _ ballot: Ballot, to candidate: NodeID, from: Slot, backedBy durable: DurableClaim, received: UInt16? = nil, _ output: inout Output
     ) {
         guard promised == ballot else { return }
         durability.lastPromise = durable
@@ -48,7 +48,7 @@ extension Group {
         let wanted = received == 0 ? 0..<1 : Int(received ?? 0)..<max(Int(received ?? 0), parts.count)
         for (index, entries) in parts.enumerated() where wanted.contains(index) {
             let part = Promise(ballot: ballot, chosenUpTo: chosenUpTo, part: UInt16(index), parts: UInt16(parts.count), entries: entries)
-            send(.promise(part), restingOn: durable, to: candidate, &output)
+            send(.promise(part), backedBy: durable, to: candidate, &output)
         }
     }
 
@@ -67,13 +67,13 @@ extension Group {
             allBytes += row.entry.byteCount
             parts[parts.count - 1].append(row)
         }
-        return allBytes > settings.promptBytesMax ? [[]] + parts : parts
+        return allBytes > settings.shortMessageBytesMax ? [[]] + parts : parts
     }
 
     mutating func handle(_ message: Accept, from leader: NodeID, _ now: Instant, _ output: inout Output) {
-        guard !message.entries.isEmpty, message.first >= message.ballotFirst, message.entries.allSatisfy({ $0.ballot == message.ballot })
+        guard !message.entries.isEmpty, message.first >= message.ballotFirstSlot, message.entries.allSatisfy({ $0.ballot == message.ballot })
         else { return }
-        guard follow(message.ballot, first: message.ballotFirst, leader: leader, now, &output) else { return }
+        guard follow(message.ballot, first: message.ballotFirstSlot, leader: leader, now, &output) else { return }
         let last = message.first.advanced(by: message.entries.count - 1)
         // The leader does not wait for this replica's table. It continues with the other followers.
         guard tableHasCapacity else { return acceptor.drop(upTo: last) }
@@ -100,7 +100,7 @@ extension Group {
     /// slots, and fetches them before it accepts more.
     private func mayAccept(_ slot: Slot) -> Bool {
         tableHasCapacity && chosenUpTo.distance(to: slot) <= 2 * settings.alpha
-            && (slot <= log.last || log.byteCount <= 4 * settings.heldBytesMax)
+            && (slot <= log.last || log.byteCount <= 4 * settings.leaderLogBytesMax)
     }
 
     /// Asks the leader to resend dropped entries once there is capacity. By then the leader has backed off, and rarely resends unasked.
@@ -127,7 +127,7 @@ extension Group {
     private func resendAcknowledgement(hasGap: Bool, to leader: NodeID, _ output: inout Output) {
         guard let durable = durability.lastAcceptance, case .accept(let message) = durable.claim, message.ballot == acceptor.ballot
         else { return }
-        send(.accepted(Accepted(acknowledgement: message, hasGap: hasGap)), restingOn: durable, to: leader, &output)
+        send(.accepted(Accepted(acknowledgement: message, hasGap: hasGap)), backedBy: durable, to: leader, &output)
     }
 
     /// Sends the acknowledgement to the leader. If this replica leads, it counts its own vote.
@@ -135,12 +135,12 @@ extension Group {
         guard case .accept(let message) = durable.claim else { return }
         durability.lastAcceptance = durable
         if leadership?.ballot == message.ballot {
-            sendMarks(restingOn: durable, &output)
+            sendMarks(backedBy: durable, &output)
             advanceChosen(now, &output)
         } else if message.ballot == promised, let leader = election.leader {
             let hasGap = !acceptor.early.isEmpty || message.upTo < acceptor.droppedUpTo
-            send(.accepted(Accepted(acknowledgement: message, hasGap: hasGap)), restingOn: durable, to: leader, &output)
-            shareAcknowledgement(Accepted(acknowledgement: message, hasGap: false), restingOn: durable, &output)
+            send(.accepted(Accepted(acknowledgement: message, hasGap: hasGap)), backedBy: durable, to: leader, &output)
+            shareAcknowledgement(Accepted(acknowledgement: message, hasGap: false), backedBy: durable, &output)
             learnEarly(now)
         }
     }

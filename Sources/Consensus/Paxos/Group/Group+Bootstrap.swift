@@ -41,7 +41,7 @@ extension Group {
         let level = stage == .ready ? FirstLevels.announced(firstLevel: chosen.firstLevel, supported: supported) : supported
         let message = Introduction(
             stage: stage, members: members, origin: bootstrap.origin, supportedLevel: level,
-            recollection: peers.recollection(of: node), wantsAnswer: wantsAnswer)
+            rememberedVotes: peers.rememberedVotes(of: node), wantsAnswer: wantsAnswer)
         send(.introduction(message), to: node, &output)
     }
 
@@ -49,7 +49,7 @@ extension Group {
         if message.wantsAnswer { introduce(to: envelope.from.node, wantsAnswer: false, &output) }
         if let index = leadership?.index(of: envelope.from.memberID) {
             if message.stage == .notMember, !chosen.isVoter(envelope.from.memberID) { leadership?.followers[index].introducedAt = now }
-            if message.stage == .bootstrapped { greetFollower(now) }
+            if message.stage == .bootstrapped { scheduleEarlyHeartbeat(now) }
         }
         if isBootstrapped, message.stage == .bootstrapped { return checkMembership(against: message.members, in: envelope, now, &output) }
         switch bootstrap.receive(message, from: envelope.from, configuration: envelope.configuration, &output) {
@@ -62,7 +62,7 @@ extension Group {
     }
 
     /// Sends the next heartbeat early, for a follower that has just started. The delay lets the other peers finish their handshakes too.
-    mutating func greetFollower(_ now: Instant) { leadership?.hastenHeartbeat(to: now + settings.heartbeatInterval / 5) }
+    mutating func scheduleEarlyHeartbeat(_ now: Instant) { leadership?.scheduleHeartbeatEarlier(to: now + settings.heartbeatInterval / 5) }
 
     /// Learns from a peer with a newer configuration whether this replica is still a member.
     private mutating func checkMembership(

@@ -4,7 +4,7 @@ extension Group {
     var tableHasCapacity: Bool {
         let count = unappliedCount
         return count == 0
-            || count <= settings.applyingEntriesMax * 4 && log.byteCount <= min(2 * settings.heldBytesMax, settings.laggingBytesMax)
+            || count <= settings.applyingEntriesMax * 4 && log.byteCount <= min(2 * settings.leaderLogBytesMax, settings.followerLogBytesMax)
     }
 
     /// How many chosen slots wait in memory to be applied. Slots that only a snapshot can bring do not count.
@@ -136,7 +136,7 @@ extension Group {
         let compactedUpTo = rows.compactedUpTo <= appliedUpTo && !isWitness ? rows.compactedUpTo : .none
         if entries.isEmpty, compactedUpTo >= request.from, let index = leadership?.followers.firstIndex(where: { $0.node == request.peer })
         {
-            leadership?.followers[index].pace.noteOvertaken(at: request.from, now)
+            leadership?.followers[index].pace.recordSnapshotNeeded(at: request.from, now)
         }
         let next = request.from.advanced(by: entries.count)
         let isFollowed = request.runs > 1 && !entries.isEmpty && next <= request.through

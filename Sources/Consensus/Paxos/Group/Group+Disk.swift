@@ -40,7 +40,7 @@ extension Group {
     /// starvation two stalls before it acts on it, so nodes that are overloaded together keep their leaders.
     func relievesStarvation(_ follower: Follower, _ now: Instant) -> Bool {
         guard isStarving, now >= backoff.nextHandoverAt, let other = follower.syncTime else { return false }
-        return other < settings.usualTimeout
+        return other < settings.baseElectionTimeout
     }
 
     var isStarving: Bool { settings.starvation >= BackoffFactor.timeouts.maximum }

@@ -17,7 +17,7 @@ extension Group {
             guard now >= electionDueAt else { return }
             return mayCampaign ? startPreVote(now, &output) : election.backOffAfterRefusal(at: now, settings)
         }
-        if self.candidacy?.excuseHolders(at: now) == true {
+        if self.candidacy?.expireReadLeases(at: now) == true {
             leadIfPromised(now, &output)
         } else if now >= candidacy.endsAt {
             election.noteTimeout(of: candidacy)
@@ -52,7 +52,7 @@ extension Group {
         case .preparing(let durable?):
             for memberID in otherMemberIDs {
                 if let received = candidacy?.retry(memberID, at: now) {
-                    sendPrepare(current, to: memberID.node, received: received, restingOn: durable, &output)
+                    sendPrepare(current, to: memberID.node, received: received, backedBy: durable, &output)
                 } else {
                     // This acceptor has promised. The pre-vote tells it that the candidate needs more time, and checks that it is up.
                     send(preVote, to: memberID.node, &output)
@@ -63,10 +63,10 @@ extension Group {
     }
 
     private func sendPrepare(
-        _ current: Candidacy, to node: NodeID, received: UInt16?, restingOn durable: DurableClaim, _ output: inout Output
+        _ current: Candidacy, to node: NodeID, received: UInt16?, backedBy durable: DurableClaim, _ output: inout Output
     ) {
         let message = Prepare(ballot: current.ballot, from: chosenUpTo.next, released: current.released, received: received)
-        send(.prepare(message), restingOn: durable, to: node, &output)
+        send(.prepare(message), backedBy: durable, to: node, &output)
     }
 
     /// Extends phase 1 while it waits for parts of a promise or of a fetch from a live peer. Meanwhile this replica grants no pre-vote.
@@ -152,7 +152,7 @@ extension Group {
     mutating func ballotIsDurable(_ ballot: Ballot, _ durable: DurableClaim, _ now: Instant, _ output: inout Output) {
         guard let current = candidacy, current.ballot == ballot else { return }
         candidacy?.ballotIsDurable(durable, at: now)
-        for memberID in otherMemberIDs { sendPrepare(current, to: memberID.node, received: nil, restingOn: durable, &output) }
+        for memberID in otherMemberIDs { sendPrepare(current, to: memberID.node, received: nil, backedBy: durable, &output) }
         leadIfPromised(now, &output)
     }
 

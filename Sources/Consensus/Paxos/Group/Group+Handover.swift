@@ -6,7 +6,7 @@ extension Group {
     mutating func tickHandover(_ now: Instant, _ output: inout Output) {
         guard let current = leadership else { return }
         if let handover = current.handover {
-            if now >= handover.deadline { leadership?.cancelHandover(retryAt: now + settings.handoverSteadiness * 5) }
+            if now >= handover.deadline { leadership?.cancelHandover(retryAt: now + settings.handoverStableTime * 5) }
             return
         }
         guard now >= current.handoverNotBefore else { return }
@@ -118,7 +118,7 @@ extension Group {
     private mutating func handOverForReach(_ now: Instant, _ output: inout Output) -> Bool {
         let better = leadership?.followers.filter { follower in
             isLiveSuccessor(follower, now) && follower.hasFreeSpace
-                && follower.reachesMoreSince.map { now - $0 >= settings.reachSteadiness + settings.addedTime } ?? false
+                && follower.reachesMoreSince.map { now - $0 >= settings.reachStableTime + settings.backoffExtraTime } ?? false
         }
         guard let target = better?.max(by: { ($0.reach, $0.acknowledged) < ($1.reach, $1.acknowledged) }) else { return false }
         // The open slots may need streams to a quorum. Without those, the leader does not wait, and its successor recovers the slots.

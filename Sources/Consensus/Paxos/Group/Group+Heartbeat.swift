@@ -1,9 +1,9 @@
 /// Heartbeats announce what is chosen, renew the lease, reveal lost messages, and tell a follower how fresh its table is.
 extension Group {
     mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, isCrowded: Bool = false, _ output: inout Output) {
-        excuseHolders(now, &output)
+        expireReadLeases(now, &output)
         guard let current = leadership else { return }
-        let stallLimit = settings.stallLimit + settings.addedTime
+        let stallLimit = settings.stallLimit + settings.backoffExtraTime
         if let stall = ledgerStall(at: now), stall > stallLimit { return resign(.ledgerStalled(stall), now, &output) }
         // A successor would be no better while all tables are busy with the same entry.
         if let since = table.busySince, now - since > stallLimit,
@@ -12,9 +12,9 @@ extension Group {
             return resign(.tableStalled(now - since), now, &output)
         }
         let heardAt = max(confirmedAt ?? current.since, current.since)
-        if heardAt > current.since, heardAt > now - settings.usualTimeout { election.noteNearQuorum() }
+        if heardAt > current.since, heardAt > now - settings.baseElectionTimeout { election.noteNearQuorum() }
         // On a node with many active leaders, late replies wait in its own queue, and an election would only add to the load.
-        let silenceMax = settings.usualTimeout * 2 * max(isCrowded ? 5 : 1, longEntryFactor()) + settings.addedTime
+        let silenceMax = settings.baseElectionTimeout * 2 * max(isCrowded ? 5 : 1, longEntryFactor()) + settings.backoffExtraTime
         if now - heardAt > silenceMax + election.allowance, heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
         }
@@ -77,7 +77,7 @@ extension Group {
             // A follower accepts an offer of quiescence once it has applied what is announced, so an offer needs the whole index.
             let announced = offer == nil ? follower.window.announcement(of: chosenUpTo, in: log) : chosenUpTo
             let message = Heartbeat(
-                ballot: current.ballot, ballotFirst: current.first, chosenUpTo: announced, sentAt: now,
+                ballot: current.ballot, ballotFirstSlot: current.first, chosenUpTo: announced, sentAt: now,
                 lease: askedLease,
                 lastAcknowledged: acknowledged.upTo >= current.first ? acknowledged : .none,
                 answeredProbe: current.isReady ? probe : nil, quiescenceOffer: offer, storedByAll: storedByAll, horizon: horizon)
@@ -86,7 +86,7 @@ extension Group {
     }
 
     mutating func handle(_ message: Heartbeat, from leader: NodeID, _ now: Instant, _ output: inout Output) {
-        guard follow(message.ballot, first: message.ballotFirst, leader: leader, now, &output) else { return }
+        guard follow(message.ballot, first: message.ballotFirstSlot, leader: leader, now, &output) else { return }
         if message.lastAcknowledged.ballot == acceptor.ballot, message.lastAcknowledged.upTo > acceptor.upTo {
             return loseMembership(.olderCopy(.acknowledgement(message.lastAcknowledged.upTo), rememberedBy: leader), now, &output)
         }

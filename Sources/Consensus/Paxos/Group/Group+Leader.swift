@@ -24,7 +24,7 @@ extension Group {
     }
 
     /// How many bytes of commands this leader can accept now. The last command may exceed it.
-    package var proposalByteCapacity: Int { max(0, settings.heldBytesMax - log.byteCount) }
+    package var proposalByteCapacity: Int { max(0, settings.leaderLogBytesMax - log.byteCount) }
 
     /// Proposes entries in the next slots. They get `stamp` or the previous entry's stamp, whichever is greater.
     mutating func propose(_ contents: [Entry.Content], stamp: Stamp = .zero, origins: [NodeID] = [], _ now: Instant, _ output: inout Output)
@@ -61,7 +61,7 @@ extension Group {
         let entries = log.entries(from: slot, through: last ?? leadership.last, byteLimit: settings.messageBytesMax)
         invariant(entries.first?.ballot == leadership.ballot, "a leader proposes what it has accepted under its own ballot")
         let message = Accept(
-            ballot: leadership.ballot, ballotFirst: leadership.first, chosenUpTo: chosenUpTo, first: slot, entries: entries)
+            ballot: leadership.ballot, ballotFirstSlot: leadership.first, chosenUpTo: chosenUpTo, first: slot, entries: entries)
         send(.accept(message), to: leadership.followers[index].node, &output)
         return entries
     }

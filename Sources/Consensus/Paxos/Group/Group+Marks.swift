@@ -3,7 +3,7 @@ import DecreeInvariants
 /// Lets followers learn that a slot is chosen before the leader does (docs/internals/distance.md, "Early learning").
 extension Group {
     /// Whether the leader may mark slots and grant read leases. Both rely on the voters of a single configuration.
-    var mayDelegate: Bool { isReadable && level >= .v4 && !isChangeInFlight }
+    var mayMarkOrGrantReads: Bool { isReadable && level >= .v4 && !isChangeInFlight }
 
     /// No replica treats a slot above this one as chosen, as long as this replica holds the leader's lease or a read lease.
     package var horizon: Slot { max(chosenUpTo, leadership?.markedUpTo ?? (acceptor.lease == nil ? .none : acceptor.upTo)) }
@@ -20,7 +20,7 @@ extension Group {
 
     /// Decides which followers get a mark for the slots proposed so far: all holders of read leases, and the nodes whose clients wait.
     mutating func planMarks(forClientsAt nodes: [NodeID]) {
-        guard !nodes.isEmpty || leadership?.hasHolders == true, let current = leadership, mayDelegate else { return }
+        guard !nodes.isEmpty || leadership?.hasHolders == true, let current = leadership, mayMarkOrGrantReads else { return }
         // In a larger group only the acknowledgements of holders could complete a follower's quorum.
         guard otherVotesNeeded == 1 || current.hasHolders else { return }
         for (index, follower) in current.followers.enumerated() where canLead(follower) {
@@ -29,13 +29,13 @@ extension Group {
     }
 
     /// Sends the marks that followers wait for. A mark covers only slots that are durable on the leader, so each sync may allow another.
-    mutating func sendMarks(restingOn durable: DurableClaim, _ output: inout Output) {
+    mutating func sendMarks(backedBy durable: DurableClaim, _ output: inout Output) {
         guard leadership?.owesMarks == true, let current = leadership else { return }
         for (index, follower) in current.followers.enumerated() {
             guard let awaited = follower.awaitedMark else { continue }
             let mark = Mark(ballot: current.ballot, upTo: min(awaited, durability.acknowledgement.upTo), holders: current.holders)
             leadership?.mark(upTo: mark.upTo, for: index)
-            send(.mark(mark), restingOn: durable, to: follower.node, &output)
+            send(.mark(mark), backedBy: durable, to: follower.node, &output)
         }
     }
 

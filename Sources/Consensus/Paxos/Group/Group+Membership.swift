@@ -37,7 +37,7 @@ extension Group {
     /// Proposes no-operations, so that a configuration governs soon even without writes.
     private mutating func fillWindow(after last: Slot, upTo end: Slot, _ now: Instant, _ output: inout Output) {
         // Too many in one batch would leave slow nodes no time for heartbeats.
-        let count = min(last.distance(to: end), proposalCapacity, settings.fillingEntriesMax - chosenUpTo.distance(to: last))
+        let count = min(last.distance(to: end), proposalCapacity, settings.openNoOperationsMax - chosenUpTo.distance(to: last))
         propose(Array(repeating: .noOperation, count: max(0, count)), now, &output)
     }
 
@@ -60,7 +60,7 @@ extension Group {
 
     mutating func proposeReplacement(of node: NodeID, _ now: Instant, _ output: inout Output) -> ReplacementAnswer {
         guard let current = leadership, current.isStable else { return .refused(.doesNotLead) }
-        guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNoMember) }
+        guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNotOtherMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
         // A group that an earlier release created with witnesses may have lost a member before it could raise its level.
         let supported = hasWitnesses ? max(level, .v2) : level
@@ -74,7 +74,7 @@ extension Group {
         // it.
         guard current.silence(of: current.follower(at: node), at: now) > settings.peerTimeout else { return .refused(.mayBeAlive) }
         guard !isChangeInFlight else { return .refused(.changeInFlight) }
-        guard proposalCapacity > 0 else { return .refused(.diskIsFull) }
+        guard proposalCapacity > 0 else { return .refused(.slotWindowIsFull) }
         propose([.configuration(next)], now, &output)
         return .proposed(newcomer.memberID.incarnation)
     }
@@ -154,7 +154,7 @@ extension Group {
         guard let leadership, let follower = leadership.followers.first(where: { $0.memberID == learner.memberID }) else { return false }
         guard follower.keepsUp(at: now, settings), let since = follower.currentSince else { return false }
         // Under steady writes a distant learner always lacks those of one round trip. Waiting longer would not bring it closer.
-        return follower.acknowledged.distance(to: leadership.last) <= settings.alpha / 8 || now - since >= settings.handoverSteadiness * 4
+        return follower.acknowledged.distance(to: leadership.last) <= settings.alpha / 8 || now - since >= settings.handoverStableTime * 4
     }
 
     // MARK: Being removed

@@ -5,7 +5,7 @@ extension Group {
     func send(_ message: ImmediateMessage, to node: NodeID, _ output: inout Output) { transmit(message.message, to: node, &output) }
 
     /// The only way to send `prepare`, `promise`, `accepted` and `mark`. It takes the claim whose write has been synced.
-    func send(_ message: Message, restingOn durable: DurableClaim, to node: NodeID, _ output: inout Output) {
+    func send(_ message: Message, backedBy durable: DurableClaim, to node: NodeID, _ output: inout Output) {
         invariant(durable.claim.covers(message), "a message that rests on a write leaves with that write's claim")
         transmit(message, to: node, &output)
     }
@@ -40,7 +40,7 @@ extension Group {
         guard isBootstrapped, isForMe, isKnown, hasOtherIncarnation || peers.admit(sender) else {
             // The introduction lets the sender address its next messages correctly, and reveals if either replica is no longer a member. An
             // introduction never gets this correction, so two replicas can't correct each other for ever.
-            let mayJoin = bootstrap.overhear(envelope) && catchUp.snapshot == nil
+            let mayJoin = bootstrap.recordAdmission(envelope) && catchUp.snapshot == nil
             introduce(
                 to: sender.node, wantsAnswer: mayJoin || isBootstrapped && !isKnown && envelope.configuration > newest?.number ?? 0, &output
             )
@@ -93,7 +93,7 @@ extension Group {
         if !isBootstrapped { peers.include([sender.node]) }
         guard let known = peers[sender.node] else { return false }
         if envelope.to.boot == identity.boot {
-            if message.recollection != nil || level == .v1 { peers.markAnswered(sender.node) }
+            if message.rememberedVotes != nil || level == .v1 { peers.markAnswered(sender.node) }
         } else if handshake.isRequired, !message.wantsAnswer, known.pendingBoot == .unknown {
             introduce(to: sender.node, wantsAnswer: false, &output)
         }
@@ -118,6 +118,6 @@ extension Group {
         guard peers.finishStoring(replica) else { return }
         if replica.node == preferredLeader { backoff.forgetHandovers() }
         introduce(to: replica.node, wantsAnswer: false, &output)
-        greetFollower(now)
+        scheduleEarlyHeartbeat(now)
     }
 }

@@ -22,7 +22,7 @@ extension Group {
 
     /// Returns the ticket with which the next heartbeats offer quiescence. If the group is not idle, wakes it and returns nil.
     mutating func offerQuiescence(_ now: Instant) -> GroupTicket? {
-        guard let ticket, hasNothingToDo(now) else {
+        guard let ticket, isIdleForQuiescence(now) else {
             wake()
             return nil
         }
@@ -33,7 +33,7 @@ extension Group {
 
     mutating func noteQuiescence(in message: HeartbeatReply, at index: Int, _ now: Instant) {
         guard let since = leadership?.offersQuiescenceSince else { return }
-        guard hasNothingToDo(now) else { return wake() }
+        guard isIdleForQuiescence(now) else { return wake() }
         // A reply to an earlier offer does not cover what was chosen since.
         if message.sentAt >= since { leadership?.followers[index].isQuiescent = message.isQuiescent && message.appliedUpTo == chosen.upTo }
         quiesceIfAgreed(now)
@@ -45,7 +45,7 @@ extension Group {
     }
 
     /// Whether ticks would do nothing but send heartbeats.
-    private func hasNothingToDo(_ now: Instant) -> Bool {
+    private func isIdleForQuiescence(_ now: Instant) -> Bool {
         guard let leadership, leadership.isStable, appliedUpTo == leadership.last, durability.unsyncedSince == nil, hasFreeSpace,
             leadership.hasSentNoEntries(for: settings.quiescentAfter, at: now), isLeaseRecent(now), !isConfigurationPending,
             now >= memberRequest?.expiresAt ?? now, nextLevel(now) == nil
@@ -62,7 +62,7 @@ extension Group {
         }
     }
 
-    private func isLeaseRecent(_ now: Instant) -> Bool { leaseHolds(at: now - settings.addedTime) }
+    private func isLeaseRecent(_ now: Instant) -> Bool { leaseHolds(at: now - settings.backoffExtraTime) }
 
     /// Whether the follower is silent, in which case quiescence does not wait for it. When it returns, it introduces itself or asks for
     /// votes, which wakes the group.

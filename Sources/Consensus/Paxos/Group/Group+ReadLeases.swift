@@ -17,7 +17,7 @@ extension Group {
 
     mutating func renewReadLease(at index: Int, answering reply: HeartbeatReply, _ now: Instant, _ output: inout Output) {
         guard settings.reads == .everywhere, let follower = leadership?.followers[index], let last = leadership?.last,
-            shouldHoldLease(follower), follower.isCurrent, mayDelegate
+            shouldHoldLease(follower), follower.isCurrent, mayMarkOrGrantReads
         else { return }
         switch leadership?.followers[index].holder.review(
             acknowledged: follower.acknowledged, last: last, sentAt: reply.sentAt, settings, at: now)
@@ -49,7 +49,7 @@ extension Group {
     }
 
     /// Stops waiting for the holders whose read leases must have expired.
-    mutating func excuseHolders(_ now: Instant, _ output: inout Output) {
+    mutating func expireReadLeases(_ now: Instant, _ output: inout Output) {
         guard now >= leadership?.firstReadLeaseEnd ?? .distantFuture, let followers = leadership?.followers else { return }
         let acknowledged = acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next))
         for (index, follower) in followers.enumerated() where now >= follower.holder.endsAt ?? .distantFuture {
@@ -77,10 +77,10 @@ extension Group {
 
     /// Sends a holder's acknowledgement directly to the other followers, which wait for it. Via the leader it would take half a round trip
     /// longer.
-    func shareAcknowledgement(_ message: Accepted, restingOn durable: DurableClaim, _ output: inout Output) {
+    func shareAcknowledgement(_ message: Accepted, backedBy durable: DurableClaim, _ output: inout Output) {
         guard acceptor.lease != nil else { return }
         for memberID in otherMemberIDs where memberID.node != acceptor.ballot.node && !memberID.incarnation.isWitness {
-            send(.accepted(message), restingOn: durable, to: memberID.node, &output)
+            send(.accepted(message), backedBy: durable, to: memberID.node, &output)
         }
     }
 }

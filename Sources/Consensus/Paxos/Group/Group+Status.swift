@@ -59,7 +59,7 @@ extension Group {
             level: isMember ? level : max(level, bootstrap.lowestMemberLevel), firstLevel: chosen.firstLevel,
             chosenUpTo: chosenUpTo, horizon: horizon, readsUnder: readsUnder, isTableAwaited: isTableAwaited,
             hasOpenProposals: hasOpenProposals,
-            awaitsOwnWrite: choosesWithOwnWrite || leadership?.owesMarks == true, hasApplyBacklog: hasApplyBacklog,
+            awaitsOwnWrite: ownVoteCompletesQuorum || leadership?.owesMarks == true, hasApplyBacklog: hasApplyBacklog,
             owesChosenIndex: durability.chosenLagsSince != nil,
             proposalCapacity: proposalCapacity,
             proposalByteCapacity: proposalByteCapacity, deadline: deadline)
@@ -70,7 +70,7 @@ extension Group {
     private var isTableAwaited: Bool { leads != nil || acceptor.lease != nil || acceptor.markedUpTo > appliedUpTo }
 
     /// Whether the leader's own vote would complete a quorum for a slot that is not known to be chosen.
-    private var choosesWithOwnWrite: Bool {
+    private var ownVoteCompletesQuorum: Bool {
         guard let leadership else { return false }
         let configuration = chosen.governing(chosenUpTo.next)
         return leadership.followers.count { $0.acknowledged > chosenUpTo && configuration.isVoter($0.memberID) } >= configuration.quorum - 1

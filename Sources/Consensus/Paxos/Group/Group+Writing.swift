@@ -56,7 +56,7 @@ extension Group {
             durability.advance(by: durable, acceptingAt: acceptor.ballot)
             switch durable.claim {
             case .prepare(let ballot): ballotIsDurable(ballot, durable, now, &output)
-            case .promise(let ballot, let candidate, let from): sendPromise(ballot, to: candidate, from: from, restingOn: durable, &output)
+            case .promise(let ballot, let candidate, let from): sendPromise(ballot, to: candidate, from: from, backedBy: durable, &output)
             case .accept: accepted = durable
             case .enter(let stage): stageIsDurable(stage, now, &output)
             case .remember(let replica): startIsDurable(replica, now, &output)
@@ -88,9 +88,9 @@ extension Group {
     /// Whether more entries could be applied, but the table's queue is full.
     package var hasApplyBacklog: Bool { catchUp.snapshot == nil && handedUpTo < appliableUpTo }
 
-    mutating func handOut(_ now: Instant, _ output: inout Output) {
+    mutating func giveToTable(_ now: Instant, _ output: inout Output) {
         guard catchUp.snapshot == nil else { return }
-        table.handOut(upTo: min(appliableUpTo, appliedUpTo.advanced(by: settings.applyingEntriesMax)), from: log, at: now, &output)
+        table.giveToTable(upTo: min(appliableUpTo, appliedUpTo.advanced(by: settings.applyingEntriesMax)), from: log, at: now, &output)
     }
 
     mutating func applied(upTo slot: Slot, _ now: Instant, _ output: inout Output) {

@@ -59,7 +59,7 @@ package struct Group: Hashable, Sendable {
     package init(
         state: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, firstMembers: [NodeID], otherNodes: [NodeID] = [],
         preferredLeader: NodeID?, settings: Settings, ticket: GroupTicket? = nil,
-        random: UInt64 = 0, aloneSince: Instant? = nil, at now: Instant
+        random: UInt64 = 0, earlierProcessesEndedBy: Instant? = nil, at now: Instant
     ) {
         invariant(appliedUpTo <= state.chosenUpTo, "what a table holds is chosen")
         identity = state.identity
@@ -78,10 +78,10 @@ package struct Group: Hashable, Sendable {
             supportedLevel: settings.supportedLevel)
         let members = chosen.open.flatMap(\.configuration.members).map(\.node) + (bootstrap.stage == .bootstrapped ? [] : firstMembers)
         peers = Peers(of: identity.node, nodes: members, remembering: state.peers)
-        let aloneSince = min(aloneSince ?? now, now)
+        let earlierProcessesEndedBy = min(earlierProcessesEndedBy ?? now, now)
         let isPreferred = preferredLeader.map { $0 == state.identity.node }
-        election = ElectionTimer(aloneSince: aloneSince, isPreferred: isPreferred, random: random, settings, at: now)
-        grant = LeaseGrant(boot: identity.boot, aloneSince: aloneSince, settings: settings)
+        election = ElectionTimer(earlierProcessesEndedBy: earlierProcessesEndedBy, isPreferred: isPreferred, random: random, settings, at: now)
+        grant = LeaseGrant(boot: identity.boot, earlierProcessesEndedBy: earlierProcessesEndedBy, settings: settings)
         // This replica can't promise anything before that moment anyway.
         handshake = Handshake(state: state, timesOutAt: grant.endsAt)
         for open in chosen.open { peers.include(open.configuration) }
@@ -117,7 +117,7 @@ package struct Group: Hashable, Sendable {
         case .readsChanged(let reads): use(reads)
         case .pauseNoticed: pauseNoticed(now)
         case .confirmationWanted: confirmLeadership(now, &output)
-        case .longCommandComes(let byteCount): sendHeartbeats(now, askingFor: settings.lease * timeoutFactor(expecting: byteCount), &output)
+        case .longCommandAnnounced(let byteCount): sendHeartbeats(now, askingFor: settings.lease * timeoutFactor(expecting: byteCount), &output)
         case .handoverWanted: handOverToBestSuccessor(now, &output)
         case .wakeWanted: break
         }
@@ -127,7 +127,7 @@ package struct Group: Hashable, Sendable {
         if !isBootstrapped { wake() }
         // Only a leader that is awake notices that its ledger stalls.
         if leads != nil, case .some = output.write { wake() }
-        handOut(now, &output)
+        giveToTable(now, &output)
         requestSnapshot(now, &output)
         output.status = status
         return output

@@ -11,7 +11,7 @@ package struct NodeLeases: Hashable, Sendable {
         package var wake: [UInt16] = []
     }
 
-    private struct Led: Hashable, Sendable {
+    private struct LedGroup: Hashable, Sendable {
         let since: Instant
         /// How many followers make a quorum with the leader.
         let grantsNeeded: Int
@@ -39,7 +39,7 @@ package struct NodeLeases: Hashable, Sendable {
         let arrivedAt: Instant
     }
 
-    private struct Followed: Hashable, Sendable {
+    private struct FollowedGroup: Hashable, Sendable {
         let leader: NodeID
         let ticket: GroupTicket
         var contactAt: Instant
@@ -53,8 +53,8 @@ package struct NodeLeases: Hashable, Sendable {
     private let process: UInt64
     private var settings: Settings
     /// The groups that this node leads, and below those that it follows. Both are keyed by this node's own ticket numbers.
-    private var led: [UInt16: Led] = [:]
-    private var followed: [UInt16: Followed] = [:]
+    private var led: [UInt16: LedGroup] = [:]
+    private var followed: [UInt16: FollowedGroup] = [:]
     private var probes: [NodeID: Probe] = [:]
     /// The probes that can't be answered until lapsed leases are renewed. Newer ones do not replace them, or none might ever be answered.
     private var waitingProbes: [NodeID: Probe] = [:]
@@ -83,9 +83,9 @@ package struct NodeLeases: Hashable, Sendable {
                 }
                 return Grantor(node: peer.node, echoed: echoed, grantEnd: end, repliedAt: repliedAt, readLeaseEnd: peer.holder.endsAt)
             }
-            led[number] = Led(since: since, grantsNeeded: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
+            led[number] = LedGroup(since: since, grantsNeeded: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
         case .follows(let leader, let ticket):
-            followed[number] = Followed(
+            followed[number] = FollowedGroup(
                 leader: leader, ticket: ticket, contactAt: group.election.contactAt, readLease: group.acceptor.lease,
                 awaitsRecovery: group.preferredLeader == group.identity.node && group.settings.starvation > 1)
         }
@@ -126,7 +126,7 @@ package struct NodeLeases: Hashable, Sendable {
         var named: [NodeID: GroupSet] = [:]
         var withHolders: [UInt16] = []
         var firstLeaseEnd = Instant.distantFuture
-        let (lapsedBefore, silentBefore) = (now - settings.addedTime, now - settings.peerTimeout)
+        let (lapsedBefore, silentBefore) = (now - settings.backoffExtraTime, now - settings.peerTimeout)
         for (number, entry) in led where entry.since < now {
             let leaseEnd = entry.leaseEnd
             if leaseEnd > lapsedBefore, entry.followers.allSatisfy({ $0.repliedAt >= silentBefore }) {

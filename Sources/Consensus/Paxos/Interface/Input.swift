@@ -33,7 +33,7 @@ package enum Input: Hashable, Sendable {
     /// Reads are waiting for proof that this replica still leads, so it should ask a quorum now.
     case confirmationWanted
     /// A command of this length is about to be proposed. The leader asks its followers for a longer lease.
-    case longCommandComes(byteCount: Int)
+    case longCommandAnnounced(byteCount: Int)
     /// Hand leadership over to the most current peer, if this replica leads.
     case handoverWanted
     /// Ends quiescence, because the node's shared heartbeats no longer renew this group's lease.

@@ -109,19 +109,19 @@ package struct Introduction: Hashable, Sendable {
     /// stage reports the result of `FirstLevels.announced`.
     package let supportedLevel: FeatureLevel
     /// What the sender remembers of the receiver. Nil from release 0.1.0, and on a link that uses that release's wire version.
-    package let recollection: Recollection?
+    package let rememberedVotes: RememberedVotes?
     /// False only in an answer. An answer shows that its sender has received a message from the receiver.
     package let wantsAnswer: Bool
 
     package init(
         stage: Stage, members: [Configuration.Member], origin: Origin = .empty, supportedLevel: FeatureLevel = .v1,
-        recollection: Recollection? = nil, wantsAnswer: Bool
+        rememberedVotes: RememberedVotes? = nil, wantsAnswer: Bool
     ) {
         self.stage = stage
         self.members = members
         self.origin = origin
         self.supportedLevel = supportedLevel
-        self.recollection = recollection
+        self.rememberedVotes = rememberedVotes
         self.wantsAnswer = wantsAnswer
     }
 }
@@ -201,7 +201,7 @@ package struct Rejection: Hashable, Sendable {
 package struct Accept: Hashable, Sendable {
     package let ballot: Ballot
     /// The first slot that the leader proposed under `ballot`. Cumulative acknowledgement starts there.
-    package let ballotFirst: Slot
+    package let ballotFirstSlot: Slot
     /// Every slot up to here is chosen. This covers only what was accepted at `ballot`.
     package let chosenUpTo: Slot
     /// The slot of the first entry. The others follow without a gap.
@@ -209,9 +209,9 @@ package struct Accept: Hashable, Sendable {
     /// Each accepted at `ballot`.
     package let entries: [Entry]
 
-    package init(ballot: Ballot, ballotFirst: Slot, chosenUpTo: Slot, first: Slot, entries: [Entry]) {
+    package init(ballot: Ballot, ballotFirstSlot: Slot, chosenUpTo: Slot, first: Slot, entries: [Entry]) {
         self.ballot = ballot
-        self.ballotFirst = ballotFirst
+        self.ballotFirstSlot = ballotFirstSlot
         self.chosenUpTo = chosenUpTo
         self.first = first
         self.entries = entries
@@ -275,7 +275,7 @@ package struct ReadGrant: Hashable, Sendable {
 
 package struct Heartbeat: Hashable, Sendable {
     package let ballot: Ballot
-    package let ballotFirst: Slot
+    package let ballotFirstSlot: Slot
     package let chosenUpTo: Slot
     /// The leader's clock. The reply echoes it, and the lease counts from here.
     package let sentAt: Instant
@@ -295,11 +295,11 @@ package struct Heartbeat: Hashable, Sendable {
     package let horizon: Slot
 
     package init(
-        ballot: Ballot, ballotFirst: Slot, chosenUpTo: Slot, sentAt: Instant, lease: TimeSpan, lastAcknowledged: Acknowledgement,
+        ballot: Ballot, ballotFirstSlot: Slot, chosenUpTo: Slot, sentAt: Instant, lease: TimeSpan, lastAcknowledged: Acknowledgement,
         answeredProbe: Instant?, quiescenceOffer: GroupTicket? = nil, storedByAll: Slot? = nil, horizon: Slot = .none
     ) {
         self.ballot = ballot
-        self.ballotFirst = ballotFirst
+        self.ballotFirstSlot = ballotFirstSlot
         self.chosenUpTo = chosenUpTo
         self.sentAt = sentAt
         self.lease = lease

@@ -55,7 +55,7 @@ package enum ReplacementAnswer: Hashable, Sendable {
 package enum ReplacementRefusal: Hashable, Sendable {
     /// This replica does not lead, or is not ready to.
     case doesNotLead
-    case isNoMember
+    case isNotOtherMember
     /// No non-member has introduced itself from this node.
     case hasNoNewcomer
     /// The member has replied recently, or this leader has not led for long enough to tell that it is silent.
@@ -65,7 +65,7 @@ package enum ReplacementRefusal: Hashable, Sendable {
     /// Only one change is allowed at a time. An earlier one is not chosen, or does not govern yet.
     case changeInFlight
     /// The window of open slots is full. Retry later.
-    case diskIsFull
+    case slotWindowIsFull
     /// The group's feature level is too low, since some member runs an older release.
     case levelIsTooLow
     /// The witnesses alone would be a quorum.
@@ -87,17 +87,17 @@ package enum StepDownReason: Hashable, Sendable {
 
 package enum NonMemberReason: Hashable, Sendable {
     /// The peer's group exists, and knows another incarnation of this replica.
-    case knownOtherwise(by: NodeID)
+    case otherIncarnationKnown(by: NodeID)
     /// The peer's group does not include this node.
     case notNamed(by: NodeID)
     /// The peer's group exists, and this ledger holds nothing of it.
-    case knowsNothing(ofGroupOf: NodeID)
+    case ledgerLacksGroup(ofGroupOf: NodeID)
     /// A peer remembers something of this incarnation that the ledger does not hold, so the directory was restored from an older copy.
     case olderCopy(RollbackEvidence, rememberedBy: NodeID)
 
     /// The reason to give when a peer's configuration lists another incarnation for this replica's node, or does not list the node.
     static func reported(by node: NodeID, naming member: Configuration.Member?) -> NonMemberReason {
-        member == nil ? .notNamed(by: node) : .knownOtherwise(by: node)
+        member == nil ? .notNamed(by: node) : .otherIncarnationKnown(by: node)
     }
 
     var reporter: NodeID? {

@@ -12,7 +12,7 @@ package struct PeerMemory: Hashable, Sendable {
 }
 
 /// What the sender of an introduction remembers of the receiver's incarnation. The remembered boot is in `Envelope.to`.
-package struct Recollection: Hashable, Sendable {
+package struct RememberedVotes: Hashable, Sendable {
     /// The highest of the receiver's ballots that the sender has promised.
     package let promised: Ballot
     /// The newest acknowledgement that the sender has received from the receiver.
@@ -23,7 +23,7 @@ package struct Recollection: Hashable, Sendable {
         self.acknowledgement = acknowledgement
     }
 
-    package static let nothing = Recollection(promised: .zero, acknowledgement: .none)
+    package static let nothing = RememberedVotes(promised: .zero, acknowledgement: .none)
 }
 
 /// Something that a peer remembers of a replica, and that the replica's ledger does not hold.

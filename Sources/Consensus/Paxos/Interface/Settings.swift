@@ -39,12 +39,12 @@ package struct Settings: Hashable, Sendable {
     /// A leader steps down after this long without a ledger sync, or without progress of its table while a follower's table advances.
     package var stallLimit = TimeSpan.milliseconds(1000)
     /// How long the preferred leader must have kept up before leadership moves to it.
-    package var handoverSteadiness = TimeSpan.milliseconds(1000)
+    package var handoverStableTime = TimeSpan.milliseconds(1000)
     /// How long a leader refuses commands for a handover before it cancels the handover.
     package var handoverTimeout = TimeSpan.milliseconds(500)
     /// How long a peer must have had streams with more voters than the leader before leadership moves to it. The two ends of a broken
     /// stream notice it within a second of each other.
-    package var reachSteadiness = TimeSpan.milliseconds(1500)
+    package var reachStableTime = TimeSpan.milliseconds(1500)
     package var introductionInterval = TimeSpan.milliseconds(100)
     /// How long a leader works on a change of members after the last request for it.
     package var memberRequestTimeout = TimeSpan.milliseconds(5000)
@@ -65,7 +65,7 @@ package struct Settings: Hashable, Sendable {
     /// The most bytes of entries in one message, unless a single entry is larger.
     package var messageBytesMax = 1 << 20
     /// A message with more bytes of entries than this may be sent by stream. It is then slow on a narrow link, but hardly ever lost.
-    package var promptBytesMax = 1000
+    package var shortMessageBytesMax = 1000
     /// A message with this many bytes of entries does not fit into a datagram, so it is always sent by stream.
     package var streamBytesMin = 2000
     /// The most bytes of unacknowledged entries in flight to one peer.
@@ -75,14 +75,14 @@ package struct Settings: Hashable, Sendable {
     package var retainedBytesMax = 4 << 20
     /// A leader takes no commands while its log in memory holds more bytes than this. The next leader may have to recover all of them over
     /// a connection.
-    package var heldBytesMax = 32 << 20
+    package var leaderLogBytesMax = 32 << 20
     /// Under a memory limit, a follower whose table is behind takes no entries while its log in memory holds more bytes than this.
-    package var laggingBytesMax = Int.max
+    package var followerLogBytesMax = Int.max
     /// The most entries that may be queued at the table, and not applied yet.
     package var applyingEntriesMax = 4096
 
     /// The most no-operations that a leader has open at a time. It proposes them so that a new configuration takes effect soon.
-    package var fillingEntriesMax = 512
+    package var openNoOperationsMax = 512
 
     /// Whether a leader slows writes for a follower that would not catch up otherwise.
     package var pacesCatchUp = true
@@ -126,17 +126,17 @@ package struct Settings: Hashable, Sendable {
     }
 
     /// How long a follower waits without leader contact before it may become a candidate. By then its own grant is over.
-    package var electionTimeout: TimeSpan { usualTimeout * backoff }
+    package var electionTimeout: TimeSpan { baseElectionTimeout * backoff }
 
     /// The election timeout without back-off.
-    var usualTimeout: TimeSpan { grantSpan(for: lease) }
+    var baseElectionTimeout: TimeSpan { grantSpan(for: lease) }
 
     /// The time that the back-off adds to each timeout. A quiescent group also tolerates an expired lease for this long: on an overloaded
     /// node, it is the heartbeats of active groups that delay the renewal.
-    var addedTime: TimeSpan { usualTimeout * (backoff - 1) }
+    var backoffExtraTime: TimeSpan { baseElectionTimeout * (backoff - 1) }
 
     /// The delay that a starving node reports to its leaders, like that of a slow disk. It is zero on any other node.
-    var starvationDelay: TimeSpan { usualTimeout * (starvation - 1) }
+    var starvationDelay: TimeSpan { baseElectionTimeout * (starvation - 1) }
 
     /// The size from which an entry counts as long. An event loop copies such an entry several times, and sends no heartbeat meanwhile.
     package static let longEntryBytes: Int = 8 << 20
@@ -145,16 +145,16 @@ package struct Settings: Hashable, Sendable {
     func stallLimit(holding byteCount: Int) -> TimeSpan { stallLimit * Int64(1 + byteCount / (12 << 20)) }
 
     /// A peer that has sent nothing for this long counts as silent.
-    var peerTimeout: TimeSpan { usualTimeout * 2 + addedTime }
+    var peerTimeout: TimeSpan { baseElectionTimeout * 2 + backoffExtraTime }
 
     /// How long a message may take on the slowest supported link, which carries `messageBytesMax` in `transferTimeout`. It is at least
     /// `peerTimeout`, since a stream stalls for about that long while it repairs its own losses.
-    func crossingTimeMax(byteCount: Int) -> TimeSpan {
+    func transitTimeMax(byteCount: Int) -> TimeSpan {
         max(peerTimeout, transferTimeout / Int64(messageBytesMax) * Int64(min(byteCount, messageBytesMax)))
     }
 
     /// How long after a process's stream has closed its last messages may still be read.
-    var stragglerTime: TimeSpan { heartbeatInterval / 2 }
+    var lateMessageWindow: TimeSpan { heartbeatInterval / 2 }
 
     /// A candidate repeats its requests this often.
     var voteRetryInterval: TimeSpan { heartbeatInterval * 2 * backoff }

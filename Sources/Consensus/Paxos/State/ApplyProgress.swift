@@ -18,7 +18,7 @@ struct ApplyProgress: Hashable, Sendable {
 
     var isRolledForward: Bool { appliedUpTo >= rollsForwardTo }
 
-    mutating func handOut(upTo limit: Slot, from log: Log, at now: Instant, _ output: inout Output) {
+    mutating func giveToTable(upTo limit: Slot, from log: Log, at now: Instant, _ output: inout Output) {
         while handedUpTo < limit {
             handedUpTo = handedUpTo.next
             output.apply.append(SlottedEntry(slot: handedUpTo, entry: log.chosenEntry(at: handedUpTo)))

@@ -1,20 +1,20 @@
 /// An exponential back-off factor, used by both elections and handovers (docs/internals/leadership.md, "Back-off").
 ///
-/// The first failure leaves the factor at 1, and each further one doubles it. Each `calmTime` without a failure cancels one failure.
+/// The first failure leaves the factor at 1, and each further one doubles it. Each `decayTime` without a failure cancels one failure.
 package struct BackoffFactor: Hashable, Sendable {
     let maximum: Int64
-    private let calmTime: TimeSpan
+    private let decayTime: TimeSpan
     private var failureCount = 0
     private var failedAt = Instant.zero
 
     /// The factor for failure detection timeouts. Long timeouts delay a failover, so it decays quickly.
-    package static let timeouts = BackoffFactor(maximum: 8, calmTime: .milliseconds(5000))
-    /// The factor for the interval between handovers. The longest interval is shorter than `calmTime`, so waiting does not lower it.
-    static let handovers = BackoffFactor(maximum: 128, calmTime: .milliseconds(300_000))
+    package static let timeouts = BackoffFactor(maximum: 8, decayTime: .milliseconds(5000))
+    /// The factor for the interval between handovers. The longest interval is shorter than `decayTime`, so waiting does not lower it.
+    static let handovers = BackoffFactor(maximum: 128, decayTime: .milliseconds(300_000))
 
-    private init(maximum: Int64, calmTime: TimeSpan) {
+    private init(maximum: Int64, decayTime: TimeSpan) {
         self.maximum = maximum
-        self.calmTime = calmTime
+        self.decayTime = decayTime
     }
 
     package func value(at now: Instant) -> Int64 { Self.factor(after: failures(at: now)) }
@@ -30,7 +30,7 @@ package struct BackoffFactor: Hashable, Sendable {
     }
 
     private func failures(at now: Instant) -> Int {
-        failureCount == 0 ? 0 : max(0, failureCount - Int((now - failedAt).nanoseconds / calmTime.nanoseconds))
+        failureCount == 0 ? 0 : max(0, failureCount - Int((now - failedAt).nanoseconds / decayTime.nanoseconds))
     }
 
     private static func factor(after failures: Int) -> Int64 { 1 << max(0, failures - 1) }

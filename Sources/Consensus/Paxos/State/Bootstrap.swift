@@ -46,7 +46,7 @@ struct Bootstrap: Hashable, Sendable {
     /// A first member has said that it is not a member. So the group exists already, perhaps on other nodes only.
     private var groupExists = false
     /// A first member that has stored a different list of first members.
-    private var dissenter: NodeID?
+    private var conflictingMember: NodeID?
     private var reportedBlocker: BootstrapBlocker?
     /// Whether a member has reported that the group's configuration does not include this node.
     var isExcluded = false
@@ -96,7 +96,7 @@ struct Bootstrap: Hashable, Sendable {
     var blocker: BootstrapBlocker? {
         if stage == .bootstrapping, known.map(\.node) == firstMembers, known.hasWitnessQuorum { return .tooManyWitnesses }
         guard stage == .ready, !isConfirmed else { return nil }
-        return 2 * lost.count >= membership.genesis.count ? .lostMembers(lost.sorted()) : dissenter.map { .otherMembers(at: $0) }
+        return 2 * lost.count >= membership.genesis.count ? .lostMembers(lost.sorted()) : conflictingMember.map { .otherMembers(at: $0) }
     }
 
     /// Adopts the nodes of a new cluster file. Returns true if that restarts the bootstrap.
@@ -133,11 +133,11 @@ struct Bootstrap: Hashable, Sendable {
     }
 
     /// Inspects a message that this non-member can't handle yet, and updates `admission`. Returns true if the group may have added it.
-    mutating func overhear(_ envelope: Envelope) -> Bool {
+    mutating func recordAdmission(_ envelope: Envelope) -> Bool {
         // A leader begins a new ballot after each configuration.
         let slot: Slot? =
             switch envelope.message {
-            case .heartbeat(let message) where message.ballotFirst > .none: message.ballotFirst.previous
+            case .heartbeat(let message) where message.ballotFirstSlot > .none: message.ballotFirstSlot.previous
             case .prepare(let message) where message.from > .none: message.from.previous
             case .preVote(let message): message.chosenUpTo
             default: nil
@@ -186,7 +186,7 @@ struct Bootstrap: Hashable, Sendable {
             // A ledger that lacks the group's first members has lost its state, or its replica was down while the others treated it as
             // lost.
             let hasGenesis = stage == .ready && (configuration > 1 || message.members == membership.genesis)
-            return hasGenesis ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.knowsNothing(ofGroupOf: sender.node))
+            return hasGenesis ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.ledgerLacksGroup(ofGroupOf: sender.node))
         case (.bootstrapping, .bootstrapping):
             guard firstMembers.contains(sender.node) else { return nil }
             firstLevels.learn(from: message, of: sender)
@@ -202,7 +202,7 @@ struct Bootstrap: Hashable, Sendable {
             if isFirstGroup, firstLevels.common(to: message.members) != nil { return .enter(.ready, genesis: message.members) }
         case (.ready, .ready):
             guard message.members == membership.genesis else {
-                dissenter = sender.node
+                conflictingMember = sender.node
                 return nil
             }
             _ = confirmed.appendIfAbsent(sender.node)

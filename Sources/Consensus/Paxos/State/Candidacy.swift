@@ -66,7 +66,7 @@ struct Candidacy: Hashable, Sendable {
     var awaitsHolders: Bool { holders.contains { node in !promises.contains { $0.memberID.node == node } } }
 
     /// Stops waiting for the holders once the released ballot's read leases must have expired. Returns true only on the call that does so.
-    mutating func excuseHolders(at now: Instant) -> Bool {
+    mutating func expireReadLeases(at now: Instant) -> Bool {
         guard now >= readLeasesEndAt else { return false }
         holders = []
         readLeasesEndAt = .distantFuture
@@ -106,7 +106,7 @@ struct Candidacy: Hashable, Sendable {
     /// Adds a part of a promise. Returns false if the part is not new.
     mutating func add(_ message: Promise, from memberID: MemberID, at now: Instant) -> Bool {
         // Short parts travel by datagram, so a missing one was lost and may be retried immediately. An empty part announces long ones.
-        let isLong = message.entries.isEmpty || message.entries.reduce(0) { $0 + $1.entry.byteCount } > settings.promptBytesMax
+        let isLong = message.entries.isEmpty || message.entries.reduce(0) { $0 + $1.entry.byteCount } > settings.shortMessageBytesMax
         var timeout = isLong ? settings.partTimeout : .zero
         // An acceptor whose chosen index has moved between two answers restarts its promise. Parts of the two answers must not be mixed.
         if let index = promises.firstIndex(where: { $0.memberID == memberID }) {

@@ -9,7 +9,7 @@ struct CatchUpPace: Hashable, Sendable {
         let follower: Slot
     }
 
-    private struct Overtaking: Hashable, Sendable {
+    private struct SnapshotAttempt: Hashable, Sendable {
         /// The first slot that the follower lacks and the log has dropped.
         let slot: Slot
         let noticedAt: Instant
@@ -20,14 +20,14 @@ struct CatchUpPace: Hashable, Sendable {
     /// In slots per second. A lower write rate does not count as load, and says little about how fast a follower can apply.
     private static let rateMin = 20
     private static let shareMin = 0.25
-    private static let restTime = TimeSpan.milliseconds(60_000)
+    private static let cooldown = TimeSpan.milliseconds(60_000)
 
     private(set) var share: Double = 1
     private var appliedRate = 0
     /// Pausing writes did not help this follower, so it causes no pauses before this time.
-    private var restsUntil = Instant.zero
+    private var cooldownEndsAt = Instant.zero
     private var sample: Sample?
-    private var overtaking: Overtaking?
+    private var overtaking: SnapshotAttempt?
 
     /// Updates `share` from the applied indexes of leader and follower. The follower counts as behind if it lags by more than one
     /// interval's writes, or by more than `lagMax` slots.
@@ -47,16 +47,16 @@ struct CatchUpPace: Hashable, Sendable {
         let wanted = share * 0.75 * Double(appliedRate) / Double(written)
         if share < 1, wanted < Self.shareMin {
             guard share == Self.shareMin, appliedRate <= written else { return share = Self.shareMin }
-            restsUntil = now + Self.restTime
+            cooldownEndsAt = now + Self.cooldown
         }
-        share = wanted >= Self.shareMin && now >= restsUntil ? min(wanted, 1) : 1
+        share = wanted >= Self.shareMin && now >= cooldownEndsAt ? min(wanted, 1) : 1
     }
 
     /// Records that the follower needs a snapshot. If the log was compacted past its previous snapshot, writes are slowed for up to twice
     /// as long as that attempt took.
-    mutating func noteOvertaken(at slot: Slot, _ now: Instant) {
+    mutating func recordSnapshotNeeded(at slot: Slot, _ now: Instant) {
         guard slot != overtaking?.slot else { return }
-        overtaking = Overtaking(slot: slot, noticedAt: now, slowsUntil: now + (now - (overtaking?.noticedAt ?? now)) * 2)
+        overtaking = SnapshotAttempt(slot: slot, noticedAt: now, slowsUntil: now + (now - (overtaking?.noticedAt ?? now)) * 2)
     }
 }
 

@@ -19,7 +19,7 @@ struct ElectionTimer: Hashable, Sendable {
     /// When the stream to the leader closed.
     private var closedAt: Instant?
     /// Whether the next candidacy skips the jitter. That is so for the preferred leader's first candidacy after a start.
-    private var standsFirst: Bool
+    private var skipsJitter: Bool
     private var hasYielded = false
     /// A pre-vote that came shortly before this replica could grant it.
     var earlyPreVote: PreVote?
@@ -31,13 +31,13 @@ struct ElectionTimer: Hashable, Sendable {
     }
 
     /// - Parameter isPreferred: nil if the group prefers no leader.
-    init(aloneSince: Instant, isPreferred: Bool?, random: UInt64, _ settings: Settings, at now: Instant) {
+    init(earlierProcessesEndedBy: Instant, isPreferred: Bool?, random: UInt64, _ settings: Settings, at now: Instant) {
         // A process that took long to start may campaign immediately. A live leader and its followers refuse it anyway.
-        contactAt = max(aloneSince, now - settings.electionTimeout)
+        contactAt = max(earlierProcessesEndedBy, now - settings.electionTimeout)
         startupEndsAt = now + settings.heartbeatInterval * 2
         // If all nodes start together, the preferred leader campaigns first. That saves a handover.
         backsOffUntil = isPreferred == false ? startupEndsAt : .zero
-        standsFirst = isPreferred == true
+        skipsJitter = isPreferred == true
         self.random = random
     }
 
@@ -45,19 +45,19 @@ struct ElectionTimer: Hashable, Sendable {
     func campaignsAt(notBefore grantEnd: Instant, timeoutFactor: Int64, _ settings: Settings) -> Instant {
         let earliest = max(grantEnd, backsOffUntil)
         if let crash = crashNoticedAt(settings) { return max(crash, earliest) }
-        let jitter = TimeSpan(nanoseconds: standsFirst ? 0 : Int64(random % UInt64(max(1, settings.electionJitter.nanoseconds))))
-        return max(contactAt + settings.usualTimeout * timeoutFactor, earliest) + jitter
+        let jitter = TimeSpan(nanoseconds: skipsJitter ? 0 : Int64(random % UInt64(max(1, settings.electionJitter.nanoseconds))))
+        return max(contactAt + settings.baseElectionTimeout * timeoutFactor, earliest) + jitter
     }
 
     /// When the leader counts as gone. This ignores the replica's own back-off, which must not delay a candidate that is on time.
     func expiresAt(_ settings: Settings) -> Instant {
-        min(contactAt + settings.usualTimeout, crashNoticedAt(settings) ?? .distantFuture)
+        min(contactAt + settings.baseElectionTimeout, crashNoticedAt(settings) ?? .distantFuture)
     }
 
     /// When the leader counts as crashed because its stream closed. Nil if it has not closed, or if the leader was heard from more than
-    /// `stragglerTime` later.
+    /// `lateMessageWindow` later.
     private func crashNoticedAt(_ settings: Settings) -> Instant? {
-        closedAt.flatMap { contactAt <= $0 + settings.stragglerTime ? $0 + settings.stragglerTime : nil }
+        closedAt.flatMap { contactAt <= $0 + settings.lateMessageWindow ? $0 + settings.lateMessageWindow : nil }
     }
 
     mutating func noteClosedStream(to node: NodeID, at now: Instant) { if node == leader { closedAt = now } }
@@ -75,7 +75,7 @@ struct ElectionTimer: Hashable, Sendable {
     /// Restarts the timeout. Without further arguments, no leader is known from now on.
     mutating func reset(at now: Instant, leader: NodeID? = nil, ballot: Ballot = .zero) {
         if leader == nil || ballot != leaderBallot { closedAt = nil }
-        standsFirst = false
+        skipsJitter = false
         hasYielded = false
         earlyPreVote = nil
         contactAt = now
@@ -106,7 +106,7 @@ struct ElectionTimer: Hashable, Sendable {
     /// Estimates the round trip from the grant before a handover: a leader that hands over to a distant replica asks for a grant that is
     /// longer by two round trips.
     mutating func noteHandover(grantedFor span: TimeSpan, _ settings: Settings) {
-        allowance = max(allowance, min((span - settings.usualTimeout) / 2, settings.roundTripMax))
+        allowance = max(allowance, min((span - settings.baseElectionTimeout) / 2, settings.roundTripMax))
     }
 
     mutating func noteNearQuorum() {

@@ -14,7 +14,7 @@ struct FirstLevels: Hashable, Sendable {
 
     mutating func learn(from message: Introduction, of sender: ReplicaIdentity) {
         // Every link starts with the wire version of release 0.1.0, which carries no level. Only that release's boots lack a random number.
-        guard message.recollection != nil || !sender.boot.hasNumber else { return }
+        guard message.rememberedVotes != nil || !sender.boot.hasNumber else { return }
         let isOfAll = message.stage == .ready && message.supportedLevel >= .v4
         for memberID in isOfAll ? message.members.map(\.memberID) : [sender.memberID]
         where levels[memberID] ?? .v1 <= message.supportedLevel {

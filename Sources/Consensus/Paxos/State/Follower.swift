@@ -125,7 +125,7 @@ struct Follower: Hashable, Sendable {
     }
 
     /// The tolerated lag. It exceeds a round trip, since no reply can reflect what the leader applied within the last one.
-    private func allowedLag(_ settings: Settings) -> TimeSpan { max(settings.handoverSteadiness / 2, roundTrip * 3 / 2) }
+    private func allowedLag(_ settings: Settings) -> TimeSpan { max(settings.handoverStableTime / 2, roundTrip * 3 / 2) }
 
     func isAhead(of leaderApplied: Slot, for span: TimeSpan, at now: Instant) -> Bool {
         appliedUpTo > leaderApplied && aheadSince.map { now - $0 >= span } ?? false

@@ -28,10 +28,10 @@ struct Handshake: Hashable, Sendable {
     func rollbackEvidence(in envelope: Envelope, promised: Ballot, chosenUpTo: Slot, log: Log) -> RollbackEvidence? {
         let addressed = envelope.to.boot
         if addressed != boot, addressed != .unknown, !hasStarted(as: addressed) { return .start(addressed) }
-        guard case .introduction(let message) = envelope.message, let recollection = message.recollection else { return nil }
-        if recollection.promised > promised { return .ballot(recollection.promised) }
+        guard case .introduction(let message) = envelope.message, let rememberedVotes = message.rememberedVotes else { return nil }
+        if rememberedVotes.promised > promised { return .ballot(rememberedVotes.promised) }
         // Only an entry of a higher ballot overwrites an accepted one, and only chosen slots are compacted.
-        let acknowledged = recollection.acknowledgement
+        let acknowledged = rememberedVotes.acknowledgement
         let isHeld = acknowledged.upTo <= chosenUpTo || log[acknowledged.upTo].map { $0.ballot >= acknowledged.ballot } ?? false
         return isHeld ? nil : .acknowledgement(acknowledged.upTo)
     }

@@ -41,7 +41,7 @@ struct Leadership: Hashable, Sendable {
         since = now
         nextHeartbeat = now
         lastHeartbeat = now
-        handoverNotBefore = now + settings.handoverSteadiness
+        handoverNotBefore = now + settings.handoverStableTime
         self.followers = followers.map { Follower(memberID: $0, window: SendWindow(first: first, settings, at: now)) }
     }
 
@@ -99,7 +99,7 @@ struct Leadership: Hashable, Sendable {
         nextHeartbeat = next
     }
 
-    mutating func hastenHeartbeat(to moment: Instant) { nextHeartbeat = min(nextHeartbeat, moment) }
+    mutating func scheduleHeartbeatEarlier(to moment: Instant) { nextHeartbeat = min(nextHeartbeat, moment) }
 
     /// Decides whether writes pause until the next heartbeat. Writes are not slowed for a follower with a slow or full disk.
     mutating func pace(at now: Instant, _ settings: Settings) -> Notice? {

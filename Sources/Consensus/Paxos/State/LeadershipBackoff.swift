@@ -16,7 +16,7 @@ struct LeadershipBackoff: Hashable, Sendable {
     mutating func recordHandover(at now: Instant, _ settings: Settings) {
         guard settings.backsOff else { return }
         handovers.recordFailure(at: now)
-        nextHandoverAt = now + settings.handoverSteadiness * 2 * handovers.value(at: now)
+        nextHandoverAt = now + settings.handoverStableTime * 2 * handovers.value(at: now)
     }
 
     /// Resets the handover back-off. Earlier handovers are irrelevant once the preferred leader has restarted or changed.

@@ -7,9 +7,9 @@ struct LeaseGrant: Hashable, Sendable {
 
     /// - Parameter aloneSince: the time after which no earlier process can have granted a lease. A directory's first process has no
     ///   predecessor.
-    init(boot: Boot, aloneSince: Instant, settings: Settings) {
-        guardedUntil = boot.count > 1 ? aloneSince + settings.grantSpan(for: settings.lease) : aloneSince
-        until = aloneSince
+    init(boot: Boot, earlierProcessesEndedBy: Instant, settings: Settings) {
+        guardedUntil = boot.count > 1 ? earlierProcessesEndedBy + settings.grantSpan(for: settings.lease) : earlierProcessesEndedBy
+        until = earlierProcessesEndedBy
     }
 
     mutating func extend(for ballot: Ballot, until end: Instant) {

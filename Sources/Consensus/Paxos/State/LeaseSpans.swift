@@ -7,7 +7,7 @@ struct LeaseSpans: Hashable, Sendable {
     }
 
     /// The time without a lapse after which the span is halved again.
-    private static let calmTime = TimeSpan.milliseconds(10_000)
+    private static let decayTime = TimeSpan.milliseconds(10_000)
     private static let factorMax: Int64 = 4
 
     /// The periods in which all heartbeats asked for the same span. Ascending.
@@ -37,7 +37,7 @@ struct LeaseSpans: Hashable, Sendable {
     mutating func noteRenewal(after time: TimeSpan, at now: Instant, _ settings: Settings) {
         guard settings.leaseMargin < settings.lease else { return }
         roundTrip = max(min(time, settings.lease), (roundTrip ?? .zero) * 7 / 8)
-        guard factor > 1, now - lapsedAt >= Self.calmTime else { return }
+        guard factor > 1, now - lapsedAt >= Self.decayTime else { return }
         factor /= 2
         lapsedAt = now
     }

@@ -47,8 +47,8 @@ struct Peers: Hashable, Sendable {
 
     func newcomer(at node: NodeID) -> Newcomer? { newcomers.first { $0.memberID.node == node } }
 
-    func recollection(of node: NodeID) -> Recollection {
-        self[node].map { Recollection(promised: $0.promised, acknowledgement: $0.acknowledgement) } ?? .nothing
+    func rememberedVotes(of node: NodeID) -> RememberedVotes {
+        self[node].map { RememberedVotes(promised: $0.promised, acknowledgement: $0.acknowledgement) } ?? .nothing
     }
 
     // MARK: Membership

@@ -124,7 +124,7 @@ struct SendWindow: Hashable, Sendable {
         // With nothing in flight, the window itself sends the entry next.
         guard acknowledged.next < next else { return false }
         // A large entry travels by stream, where it may be overtaken but not lost. So wait as long as this link needs.
-        let isDatagram = entryBytes <= settings.promptBytesMax
+        let isDatagram = entryBytes <= settings.shortMessageBytesMax
         let wait = max(isDatagram ? .zero : timeout.measured ?? .zero, settings.peerTimeout)
         if let filledGap, filledGap.slot >= acknowledged {
             guard now - filledGap.sentAt >= wait else { return false }

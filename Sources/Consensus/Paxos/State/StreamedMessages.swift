@@ -56,7 +56,7 @@ struct StreamedMessages: Hashable, Sendable {
             probeBytes += entry.byteCount
         }
         guard probeBytes * Self.probeFraction <= entries.byteCount else {
-            return stall < settings.crossingTimeMax(byteCount: entries.byteCount) ? .wait : .assumeLoss
+            return stall < settings.transitTimeMax(byteCount: entries.byteCount) ? .wait : .assumeLoss
         }
         let end = missing.advanced(by: probeCount - 1)
         probeEnd = end

@@ -35,7 +35,7 @@ package enum AdministrationReply: Hashable, Sendable {
         self =
             switch refusal {
             case .doesNotLead: .busy("this node has just begun to lead, or is handing over; try again")
-            case .isNoMember: .error("the node that leads can't be replaced, nor one that is in no configuration")
+            case .isNotOtherMember: .error("the node that leads can't be replaced, nor one that is in no configuration")
             case .hasNoNewcomer:
                 .error(
                     "no new directory of that node has been heard of: start it with an empty one first, and see that it reaches its peers")
@@ -45,7 +45,7 @@ package enum AdministrationReply: Hashable, Sendable {
                     "that node runs a release that does not know this group's feature level \(level): upgrade it to \(level.release) first")
             case .changeInFlight: .busy("another change of members, or an upgrade of the group, is under way; try again")
             case .tooManyWitnesses: .error("the witnesses alone would be a majority: the shard needs another full replica first")
-            case .diskIsFull: .busy("too many slots are open; try again")
+            case .slotWindowIsFull: .busy("too many slots are open; try again")
             case .levelIsTooLow: .busy("not every node runs this release yet, or the shard's leader has not heard so; try again")
             }
     }

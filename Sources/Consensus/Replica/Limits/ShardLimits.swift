@@ -19,7 +19,7 @@ package struct ShardLimits: Hashable, Sendable {
     package var remoteReadAnswerBytesMax = Outcome.bytesMax + Outcome.excessBytes
     /// The largest answer to a write that the leader sends to a node without a table. It is below the limit for reads, so that a node of
     /// release 0.2.0 can receive it.
-    package var remoteWriteAnswerBytesMax: Int = ServiceMessage.earlierAnswerBytesMax
+    package var remoteWriteAnswerBytesMax: Int = ServiceMessage.legacyAnswerBytesMax
     /// The limit on writes of this node's clients that wait for an answer. It is below the number of outcomes that a session can remember
     /// for retries.
     package var unansweredClientWritesMax = 8000

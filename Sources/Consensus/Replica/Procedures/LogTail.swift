@@ -208,7 +208,7 @@ final class LogTail {
     private func willWaitForLocks(_ command: SessionCommand) -> Bool {
         if let predecessor = command.orderedPredecessor, isAwaitingLocks(predecessor) { return true }
         let readWriteSet = ReadWriteSet(.mutation(command.mutation))
-        return willLockAnyKey(readWriteSet) || stateMachine.deferred.meetsLocks(readWriteSet)
+        return willLockAnyKey(readWriteSet) || stateMachine.deferred.isBlockedByLocks(readWriteSet)
     }
 
     /// Whether an unapplied command may change the key.

@@ -117,7 +117,7 @@ final class StagedTable: Rows {
     // flush is never run in advance.
     func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: Key)] { [] }
     var count: UInt64 { appliedRows.count }
-    var others: OtherDatabases { appliedRows.others }
+    var others: OtherDatabaseKeyCounts { appliedRows.others }
     var largestID: UInt64 { appliedRows.largestID }
 
     // MARK: Writing to the overlay

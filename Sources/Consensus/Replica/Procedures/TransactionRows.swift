@@ -23,7 +23,7 @@ struct TransactionRows: ReadableRows {
     /// Those of the keys that the transaction names. They become the conditions of its log entry.
     private(set) var named: [ProcedureResult.KeyAndRow] = []
     let count: UInt64
-    let others: OtherDatabases
+    let others: OtherDatabaseKeyCounts
     let ttlCounts: TTLCounts
     let largestID: UInt64
 
@@ -35,7 +35,7 @@ struct TransactionRows: ReadableRows {
     init(_ keys: [Key], in source: some KeyedRows, keyspace: ScriptTableView?) throws {
         self.source = source
         self.keyspace = keyspace
-        (count, others, largestID) = try keyspace?.readKeyspace { ($0.count, $0.others, $0.largestID) } ?? (0, OtherDatabases(), 0)
+        (count, others, largestID) = try keyspace?.readKeyspace { ($0.count, $0.others, $0.largestID) } ?? (0, OtherDatabaseKeyCounts(), 0)
         ttlCounts = try keyspace?.readKeyspace { $0.ttlCounts } ?? TTLCounts()
         for key in keys where rowsByKey[key] == nil {
             let row = try source.row(of: key).flatMap { isDue($0.expiresAt, at: source.time) ? nil : $0 }

@@ -95,7 +95,7 @@ final class SnapshotExchange {
 
     func received(_ message: ServiceMessage, from node: NodeID) {
         switch message {
-        case .snapshotWanted(let request) where request.isOfWitness:
+        case .snapshotWanted(let request) where request.isFromWitness:
             let start = replica.group.logStart(
                 for: node, atLeast: Slot(request.atLeast), isLogFull: peersBehindTruncatedLog.remove(node) != nil)
             messageTransport.send(start.map { .snapshotChunk(SnapshotChunk($0)) } ?? .snapshotUnavailable, to: node)

@@ -263,7 +263,7 @@ package struct SnapshotFetch: Hashable {
         }
         phase = .awaitingFirstChunk(until: now + Self.firstChunkTimeout)
         let request = SnapshotRequest(
-            atLeast: requiredSnapshot.atLeast.rawValue, slot: 0, offset: 0, supportedLevel: supportedFeatureLevel, isOfWitness: isWitness)
+            atLeast: requiredSnapshot.atLeast.rawValue, slot: 0, offset: 0, supportedLevel: supportedFeatureLevel, isFromWitness: isWitness)
         return [.sendRequest(currentPeer, request)]
     }
 

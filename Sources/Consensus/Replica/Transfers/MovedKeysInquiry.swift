@@ -60,7 +60,7 @@ final class MovedKeysInquiry {
         }
     }
 
-    private static func moves(of stretch: ShardHistory.Stretch, from shard: ShardID, in history: ShardHistory) -> [SplitOrMerge] {
+    private static func moves(of stretch: ShardHistory.RangeRoute, from shard: ShardID, in history: ShardHistory) -> [SplitOrMerge] {
         let holders = stretch.holders.drop { $0 != shard }
         return zip(holders, holders.dropFirst()).map { giver, receiver in
             let isMerge = history[giver]?.target == receiver && history[giver]?.keys.contains(stretch.keys.lower) == true

@@ -13,19 +13,19 @@ package final class CommandParser: Sendable {
     package let commandBytesMax: Int
     /// The size limit for `RESTORE`, which must accept anything that `DUMP` returns.
     let restoredBytesMax: Int
-    let searchedMembersMax: Int
+    let geoCandidatesMax: Int
     package let wallClockMicroseconds: @Sendable () -> UInt64
     package let random: @Sendable () -> UInt64
 
     package init(
-        keyBytesMax: Int, valueBytesMax: Int, commandBytesMax: Int, restoredBytesMax: Int = 0, searchedMembersMax: Int = .max,
+        keyBytesMax: Int, valueBytesMax: Int, commandBytesMax: Int, restoredBytesMax: Int = 0, geoCandidatesMax: Int = .max,
         wallClockMicroseconds: @escaping @Sendable () -> UInt64, random: @escaping @Sendable () -> UInt64
     ) {
         self.keyBytesMax = keyBytesMax
         self.valueBytesMax = valueBytesMax
         self.commandBytesMax = commandBytesMax
         self.restoredBytesMax = max(restoredBytesMax, commandBytesMax)
-        self.searchedMembersMax = searchedMembersMax
+        self.geoCandidatesMax = geoCandidatesMax
         self.wallClockMicroseconds = wallClockMicroseconds
         self.random = random
     }

@@ -10,7 +10,7 @@ package struct CommandText: ExpressibleByStringInterpolation, StringInterpolatio
     private var words: [Bytes?] = []
 
     package static let bytesMax: Int = 4_000
-    package static let cutMark: String = "# cut: "
+    package static let truncationMarker: String = "# cut: "
 
     /// The empty text, for a write that has no equivalent Redis command.
     static var unavailable: CommandText { "" }
@@ -21,7 +21,7 @@ package struct CommandText: ExpressibleByStringInterpolation, StringInterpolatio
 
     package var requests: [[Bytes]] { words.split(separator: nil).map { request in request.compactMap { $0 } } }
 
-    /// The commands, one per line; nil if there are none. Text over `bytesMax` is truncated to one line that begins with `cutMark`, so that
+    /// The commands, one per line; nil if there are none. Text over `bytesMax` is truncated to one line that begins with `truncationMarker`, so that
     /// no part of it can be run.
     package var lines: String? {
         var text: Bytes = []
@@ -31,7 +31,7 @@ package struct CommandText: ExpressibleByStringInterpolation, StringInterpolatio
                 Self.quote(word.prefix(Self.bytesMax), into: &text)
                 guard text.count > Self.bytesMax else { continue }
                 let parts = text.prefix(Self.bytesMax).split(separator: UInt8(ascii: "\n"))
-                return Self.cutMark + parts.map { String(decoding: $0, as: UTF8.self) }.joined(separator: "; ")
+                return Self.truncationMarker + parts.map { String(decoding: $0, as: UTF8.self) }.joined(separator: "; ")
             }
         }
         return text.isEmpty ? nil : String(decoding: text, as: UTF8.self)

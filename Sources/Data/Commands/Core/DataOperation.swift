@@ -61,7 +61,7 @@ package protocol WriteOperation: DataOperation {
     /// write's keys between steps.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome?
     /// The key of the hash that the write changes, if any. That hash's expired fields are removed first.
-    var changedHash: Key? { get }
+    var changedHashKey: Key? { get }
     /// Whether the write only adds elements, so that its key exists from the first step on.
     var onlyAdds: Bool { get }
     /// The type-erased form in which the write is passed around.
@@ -121,7 +121,7 @@ package protocol SplitsByShard: DataOperation {
     init(keys: [Key])
 
     /// Whether the outcome has a value for each key. Otherwise it is a number, and the shards' numbers are summed.
-    static var answersEachKey: Bool { get }
+    static var answersPerKey: Bool { get }
 }
 
 /// Identifies an operation in the encoding. A released number never changes its meaning.
@@ -167,7 +167,7 @@ package struct OperationContext {
     let valueBytesMax: Int
     /// Whether the entry was proposed below feature level 3, and so must give the same result as in release 0.2.0
     /// (docs/internals/sizes.md).
-    let isSecondLevel: Bool
+    let isBelowLevel3: Bool
     package var rules: EntryRules
     /// The entry's own limit on the size of its answer; `Int.max` if it has none.
     let answerBytesMax: Int
@@ -175,13 +175,13 @@ package struct OperationContext {
     package var budget: AnswerBudget = .unlimited
 
     /// Whether the rules of feature level 4 or later apply. If not, the result must match that of release 0.3.0.
-    var isFourthLevel: Bool { rules >= .fourth }
+    var isAtLeastLevel4: Bool { rules >= .fourth }
 
-    package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isSecondLevel: Bool, rules: EntryRules, answerBytesMax: Int) {
+    package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isBelowLevel3: Bool, rules: EntryRules, answerBytesMax: Int) {
         self.slot = slot
         self.now = now
         self.valueBytesMax = valueBytesMax
-        self.isSecondLevel = isSecondLevel
+        self.isBelowLevel3 = isBelowLevel3
         self.rules = rules
         self.answerBytesMax = answerBytesMax
     }
@@ -231,7 +231,7 @@ extension WriteOperation {
     package func events(forRemoved key: Key) -> [KeyEvent] { (code.isCollection ? events(for: key) : []) + [.del] }
     package var computed: (any ComputedWrite)? { nil }
     package var onlyRemoves: Bool { false }
-    package var changedHash: Key? { nil }
+    package var changedHashKey: Key? { nil }
     package var onlyAdds: Bool { false }
     package var hasShortAnswer: Bool { !keyUses.contains { $0.access == .readWrite } }
     package var mayAnswerManyElements: Bool { false }
@@ -247,7 +247,7 @@ extension WriteOperation {
 
     /// The keyspace notifications of a write applied at `time`. Hash fields get a different event if their TTL has passed by then.
     package func events(of key: Key, isRemoved: Bool, at time: UInt64) -> [KeyEvent] {
-        let write = changedHash == nil ? self : anchored(at: time, zeroingPast: true)
+        let write = changedHashKey == nil ? self : anchored(at: time, zeroingPast: true)
         return isRemoved ? write.events(forRemoved: key) : write.events(for: key)
     }
 

@@ -63,10 +63,10 @@ extension FlatCollection {
     /// Whether `value` would be valid. It checks that without building the value.
     var isValid: Bool {
         var reader = FlatStreamReader<Strings.SubSequence>(numbers: numbers[...], strings: strings[...])
-        return kind == .stream ? (try? reader.skipValidStream()) == true : countsFit && !strings.isEmpty
+        return kind == .stream ? (try? reader.validateStream()) == true : countsMatch && !strings.isEmpty
     }
 
-    private var countsFit: Bool {
+    private var countsMatch: Bool {
         switch kind {
         case .set, .list, .stream: true
         case .sortedSet: numbers.count == strings.count
@@ -76,7 +76,7 @@ extension FlatCollection {
 
     /// The decoded value. Nil if numbers or strings are missing, which is possible since they may come from another node.
     var value: RDBValue? {
-        guard countsFit else { return nil }
+        guard countsMatch else { return nil }
         switch kind {
         case .set: return .set(Array(strings))
         case .list: return .list(Array(strings))
@@ -100,7 +100,7 @@ struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSeque
     /// If not nil, consumers are returned without their pending entries, and each consumer's undecoded numbers are appended here.
     var skippedPending: [ArraySlice<Int64>]?
 
-    static var numbersOfDelivery: Int { 4 }
+    static var numbersPerDelivery: Int { 4 }
 
     mutating func stream() throws -> WholeStream {
         try WholeStream(
@@ -108,7 +108,7 @@ struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSeque
     }
 
     /// Reads past a stream, and returns whether it is consistent.
-    mutating func skipValidStream() throws -> Bool {
+    mutating func validateStream() throws -> Bool {
         var ends = try WholeStream(last: id(), removed: id(), addedCount: count(), entries: [], groups: [])
         var previous: StreamID?
         for _ in 0..<(try count()) {
@@ -137,7 +137,7 @@ struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSeque
 
     private mutating func pending() throws -> [WholeStream.Delivery] {
         guard skippedPending != nil else { return try list { try $0.delivery() } }
-        let length = try min(Int(clamping: count()), numbers.count) * Self.numbersOfDelivery
+        let length = try min(Int(clamping: count()), numbers.count) * Self.numbersPerDelivery
         skippedPending?.append(numbers.prefix(length))
         numbers = numbers.dropFirst(length)
         return []

@@ -95,10 +95,10 @@ struct RestoreSteps {
         reader.skippedPending = []
         let consumers = try reader.groups().flatMap { group in group.consumers.map { (group: group.name, name: $0.name) } }
         for (consumer, numbers) in zip(consumers, reader.skippedPending ?? []) {
-            var left = Reader(numbers: numbers.dropFirst(doneCount * Reader.numbersOfDelivery), strings: reader.strings)
-            doneCount = max(0, doneCount - numbers.count / Reader.numbersOfDelivery)
+            var left = Reader(numbers: numbers.dropFirst(doneCount * Reader.numbersPerDelivery), strings: reader.strings)
+            doneCount = max(0, doneCount - numbers.count / Reader.numbersPerDelivery)
             guard !left.numbers.isEmpty, var group = try OpenGroup(consumer.group, of: stream, in: rows) else { continue }
-            let count = min(left.numbers.count / Reader.numbersOfDelivery, progress.affordable(OpenGroup.pendingWork))
+            let count = min(left.numbers.count / Reader.numbersPerDelivery, progress.affordable(OpenGroup.pendingWork))
             for _ in 0..<count {
                 let delivery = try left.delivery()
                 try group.addPending(

@@ -27,7 +27,7 @@ struct MemberCursor {
     func memberCount(for count: Int64) -> Int64 { isBucket ? min(max(count, Self.countMin), .max - 1) + 1 : count }
 
     /// Returns the reply form. It defers the page's last bucket to the next page, since the shard may have stopped within that bucket.
-    func form(itemsOfMember: Int) -> ReplyForm {
+    func form(itemsPerMember: Int) -> ReplyForm {
         ReplyForm { outcome in
             guard case .page(let next, var items) = outcome else { return nil }
             guard next != 0 else { return ReplyForm.page.reply(to: outcome) }
@@ -37,8 +37,8 @@ struct MemberCursor {
                 return next >= Self.bucketCount
                     ? ReplyForm.page.reply(to: outcome) : .error("ERR too many members have nearly the same hash: scan with a larger COUNT")
             }
-            while items.count >= itemsOfMember, Checksum.of(items[items.count - itemsOfMember]) >> Self.shift == bucket {
-                items.removeLast(itemsOfMember)
+            while items.count >= itemsPerMember, Checksum.of(items[items.count - itemsPerMember]) >> Self.shift == bucket {
+                items.removeLast(itemsPerMember)
             }
             return ReplyForm.page.reply(to: .page(next: bucket, keys: items))
         }

@@ -87,9 +87,9 @@ struct MemberOrder {
 extension OpenCollection {
     /// Counts a new field or member and adds it to the order, before its element is written. A collection that grows too large loses its
     /// order for good.
-    mutating func countMember(at subkey: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws {
+    mutating func registerNewMember(at subkey: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws {
         defer { header.count += 1 }
-        if header.count == 0, context.isFourthLevel { header.order = [] }
+        if header.count == 0, context.isAtLeastLevel4 { header.order = [] }
         guard let text = header.order.take() else { return }
         var order = MemberOrder(text: text)
         let hasOnlyIntegers = header.kind == .set && order.count == 0

@@ -70,7 +70,7 @@ struct MemberScan: ReadOperation {
             }
             scan.key = try $0.key(1)
             scan.count = cursor.memberCount(for: scan.count)
-            return .read(scan, cursor.form(itemsOfMember: scan.hasValues ? 2 : 1))
+            return .read(scan, cursor.form(itemsPerMember: scan.hasValues ? 2 : 1))
         }
     }
 
@@ -175,7 +175,7 @@ struct RandomMembers: ReadOperation {
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let collection = try rows.collection(of: key, kind) else { return isSingle ? .value(nil) : .values([]) }
         let due = try rows.dueFields(of: collection)
-        var draw = MemberDraw(collection, without: due, seed: seed, withValues: withValues)
+        var draw = MemberSampler(collection, without: due, seed: seed, withValues: withValues)
         if isSingle { return .value(try draw.next(from: rows).map { MemberSubkey.member($0.subkey) }) }
         let wanted = Int(clamping: count.magnitude)
         let all: [Element]? =

@@ -77,7 +77,7 @@ struct RemoveMembers: WriteOperation {
     var variants: [RemoveMembers] { [RemoveMembers(kind: .hash), RemoveMembers(kind: .set), RemoveMembers(kind: .sortedSet)] }
     var name: String { kind == .hash ? "hash remove" : kind == .set ? "set remove" : "sorted set remove" }
     var onlyRemoves: Bool { true }
-    var changedHash: Key? { kind == .hash ? key : nil }
+    var changedHashKey: Key? { kind == .hash ? key : nil }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)

@@ -9,7 +9,7 @@ struct OpenCollection {
     /// Sorted set changes that `finish` still has to apply to the rank boundaries.
     var rankChanges: [RankIndex.Change] = []
     /// Whether any field TTL has changed. If so, the hash's `details` are only a lower bound on the earliest expiry until `finish`.
-    var hasOtherExpiry: Bool = false
+    var hasChangedFieldTTLs: Bool = false
     /// Whether the key has no row yet.
     private let isNew: Bool
     private var isChanged = false
@@ -44,7 +44,7 @@ struct OpenCollection {
         header = progress.draft ?? Collection(kind: kind, id: rows.reserveCollection())
         isNew = true
         isChanged = true
-        hasOtherExpiry = kind == .hash && !header.details.isEmpty
+        hasChangedFieldTTLs = kind == .hash && !header.details.isEmpty
     }
 
     /// Stores the draft, replacing the key's value and TTL.
@@ -78,7 +78,7 @@ struct OpenCollection {
             if !isNew { _ = try rows.remove(key) }
         } else {
             var header = try rankChanges.isEmpty ? header : settledHeader(in: &rows)
-            if hasOtherExpiry { header.details = try rows.earliestExpiry(of: header) }
+            if hasChangedFieldTTLs { header.details = try rows.earliestExpiry(of: header) }
             try rows.put(key, header, expiry: expiry, slot: slot)
         }
     }
@@ -112,7 +112,7 @@ extension ReadableRows {
     func element(_ subkey: [UInt8], of collection: Collection) throws -> [UInt8]? { try element(at: subkey, of: collection.id) }
 
     /// Returns the value together with its subkey, as `remove` needs it.
-    func wholeElement(_ subkey: [UInt8], of collection: Collection) throws -> Element? {
+    func elementWithSubkey(_ subkey: [UInt8], of collection: Collection) throws -> Element? {
         try element(subkey, of: collection).map { Element(subkey: subkey, value: $0) }
     }
 

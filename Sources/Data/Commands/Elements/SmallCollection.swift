@@ -76,7 +76,7 @@ extension ReadableRows {
     /// Returns all members in Redis's order, including expired fields. Returns nil unless Redis would scan the collection in one page.
     func smallMembers(of collection: Collection, in context: OperationContext) throws -> [Element]? {
         let isShort = collection.count <= SmallCollection.countMax(of: collection.kind)
-        guard context.isFourthLevel, isShort || collection.kind == .set && collection.count <= SmallCollection.integersMax else {
+        guard context.isAtLeastLevel4, isShort || collection.kind == .set && collection.count <= SmallCollection.integersMax else {
             return nil
         }
         var members: [Element] = []

@@ -121,7 +121,7 @@ struct GeoCell: Hashable {
     /// The cell that a member's score encodes. Any score maps to some cell.
     init(score: Double) {
         let number = score >= 0 && score < 0x1p52 ? UInt64(score) : 0
-        self.init(steps: Self.stepsMax, column: Self.everySecondBit(number >> 1), row: Self.everySecondBit(number))
+        self.init(steps: Self.stepsMax, column: Self.deinterleave(number >> 1), row: Self.deinterleave(number))
     }
 
     /// The column and row with their bits interleaved. The cells within one larger cell have consecutive numbers.
@@ -151,7 +151,7 @@ struct GeoCell: Hashable {
         (0..<32).reduce(0) { $0 | UInt64(value >> UInt32($1) & 1) << UInt64(2 * $1) }
     }
 
-    private static func everySecondBit(_ value: UInt64) -> UInt32 {
+    private static func deinterleave(_ value: UInt64) -> UInt32 {
         (0..<32).reduce(0) { $0 | UInt32(truncatingIfNeeded: value >> UInt64(2 * $1) & 1) << UInt32($1) }
     }
 }

@@ -58,7 +58,7 @@ struct GeoSearchStore: ComputedWrite {
     var query = GeoQuery()
 
     static let commands: [DataCommand] = .single(
-        "geosearchstore", arity: -8, .slowWrite, keys: .storesFromOne, .geo, since: "6.2.0", complexity: "O(N+log(M))",
+        "geosearchstore", arity: -8, .slowWrite, keys: .storesFromSource, .geo, since: "6.2.0", complexity: "O(N+log(M))",
         "Stores the members in a circle or a box as a sorted set."
     ) { try GeoRequest($0, .searchAndStore, takesStoreOption: false).command($0.parser) }
 
@@ -201,7 +201,7 @@ private struct GeoRequest {
                     reply(values[$0], Score(bytes: values[$0 + 1] ?? []), distance: Score(bytes: values[$0 + 2] ?? []).number)
                 })
         }
-        return .read(GeoSearch(query: query, candidatesMax: parser.searchedMembersMax), form)
+        return .read(GeoSearch(query: query, candidatesMax: parser.geoCandidatesMax), form)
     }
 
     private func reply(_ member: Bytes?, _ score: Score, distance: Double) -> Reply {

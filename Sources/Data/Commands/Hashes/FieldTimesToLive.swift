@@ -36,7 +36,7 @@ struct HashExpire: WriteOperation {
     }
 
     var code: OperationCode { .collection(19) }
-    var changedHash: Key? { key }
+    var changedHashKey: Key? { key }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -84,7 +84,7 @@ struct HashPersist: WriteOperation {
     }
 
     var code: OperationCode { .collection(20) }
-    var changedHash: Key? { key }
+    var changedHashKey: Key? { key }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -127,7 +127,7 @@ struct HashGetAndExpire: WriteOperation {
     }
 
     var code: OperationCode { .collection(21) }
-    var changedHash: Key? { key }
+    var changedHashKey: Key? { key }
     var mayAnswerManyElements: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -187,7 +187,7 @@ struct HashSetWithTTL: WriteOperation {
     }
 
     var code: OperationCode { keyCondition == .always ? .collection(22) : .collection(24, level: 3) }
-    var changedHash: Key? { key }
+    var changedHashKey: Key? { key }
     var variants: [HashSetWithTTL] { [HashSetWithTTL(), HashSetWithTTL(keyCondition: .ifNoneExists)] }
     /// The name that the ledger's views have used since release 0.2.0.
     var name: String { "hash set for time" }

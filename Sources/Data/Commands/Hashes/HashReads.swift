@@ -45,7 +45,7 @@ struct HashAll: ReadOperation {
         {
             return answer.outcome
         }
-        try rows.forEachMember(of: hash, isOrdered: context.isFourthLevel) { element in
+        try rows.forEachMember(of: hash, isOrdered: context.isAtLeastLevel4) { element in
             if !due.isEmpty, due.contains(element.subkey) { return true }
             if withFields { answer.append(nameAt: element.subkey) }
             if withValues { answer.append(element.value) }

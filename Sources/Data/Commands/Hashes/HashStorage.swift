@@ -11,7 +11,7 @@ package enum FieldExpiry {
     static let times = ElementRange(under: [timeTag])
 
     /// Whether writing this element may give a field a TTL. Elements of other collection types can be false positives.
-    package static func mayBegin(with value: Bytes, at subkey: Bytes) -> Bool { value.isEmpty && subkey.first == orderTag }
+    package static func mayStartTTL(with value: Bytes, at subkey: Bytes) -> Bool { value.isEmpty && subkey.first == orderTag }
 
     /// Returns the subkey that holds a field's expiry time. `field` is the field's own subkey.
     static func subkey(of field: Bytes) -> Bytes { [timeTag] + field.dropFirst() }
@@ -62,7 +62,7 @@ extension Rows {
 
     /// Returns true if this step has enough work left to remove all expired fields. Otherwise it removes some, and returns false. It always
     /// leaves one field, so that the key keeps its row.
-    package mutating func leaveFewDueFields(of key: Key, _ progress: inout WriteProgress, slot: UInt64) throws -> Bool {
+    package mutating func drainDueFields(of key: Key, _ progress: inout WriteProgress, slot: UInt64) throws -> Bool {
         guard var hash = try OpenCollection(existing: key, .hash, in: self), isDue(hash.header.details.first, at: time) else { return true }
         let limit = min(progress.affordable(OpenCollection.fieldExpiryWork), Int(clamping: hash.header.count))
         let due = try elements(in: FieldExpiry.through(time), of: hash.header, limit: limit + 1)
@@ -70,7 +70,7 @@ extension Rows {
         guard due.count > limit else { return true }
         for order in due.dropLast() {
             let subkey = FieldExpiry.field(atOrder: order.subkey)
-            if let field = try wholeElement(subkey, of: hash.header) { try hash.expireField(field, in: &self) }
+            if let field = try elementWithSubkey(subkey, of: hash.header) { try hash.expireField(field, in: &self) }
         }
         try hash.finish(in: &self, slot: slot)
         return false
@@ -92,7 +92,7 @@ extension Rows {
     private mutating func removeDueFields(of hash: inout OpenCollection) throws {
         guard !hash.header.details.isEmpty else { return }
         for field in try dueFields(of: hash.header).sorted(by: { $0.precedes($1) }) {
-            if let due = try wholeElement(field, of: hash.header) { try hash.expireField(due, in: &self) }
+            if let due = try elementWithSubkey(field, of: hash.header) { try hash.expireField(due, in: &self) }
         }
     }
 }
@@ -105,7 +105,7 @@ extension OpenCollection {
     mutating func putField(_ value: Bytes, at field: Bytes, insteadOf old: Bytes?, in rows: inout some Rows, _ context: OperationContext)
         throws
     {
-        if old == nil { try countMember(at: field, in: rows, context) }
+        if old == nil { try registerNewMember(at: field, in: rows, context) }
         try put(value, at: field, insteadOf: old, in: &rows)
     }
 
@@ -124,7 +124,7 @@ extension OpenCollection {
             try put([], at: FieldExpiry.order(time, field), insteadOf: nil, in: &rows)
             header.details = [min(header.details.first ?? time, time)]
         }
-        hasOtherExpiry = true
+        hasChangedFieldTTLs = true
     }
 
     /// Sets a field's TTL, or removes the field if that time has already passed.

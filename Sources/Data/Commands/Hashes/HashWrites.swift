@@ -30,7 +30,7 @@ package struct HashSet: WriteOperation {
 
     package var code: OperationCode { .collection(10) }
     package var isShort: Bool { true }
-    package var changedHash: Key? { key }
+    package var changedHashKey: Key? { key }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -71,7 +71,7 @@ struct HashTake: WriteOperation {
     }
 
     var code: OperationCode { .collection(14) }
-    var changedHash: Key? { key }
+    var changedHashKey: Key? { key }
     var onlyRemoves: Bool { true }
     var mayAnswerManyElements: Bool { true }
 
@@ -85,7 +85,7 @@ struct HashTake: WriteOperation {
         var values = try rows.memberValues(fields, of: key, .hash, budget: hasRepeats ? .unlimited : context.budget)
         // A repeated field is already deleted, so it yields nil. Release 0.2.0 returns its value each time.
         var taken: Set<Bytes> = []
-        for index in values.indices where !context.isSecondLevel && !taken.insert(fields[index]).inserted { values[index] = nil }
+        for index in values.indices where !context.isBelowLevel3 && !taken.insert(fields[index]).inserted { values[index] = nil }
         _ = try RemoveMembers(key: key, kind: .hash, members: fields).apply(to: &rows, in: context)
         return .values(values)
     }
@@ -108,7 +108,7 @@ package struct HashIncrement: WriteOperation {
 
     package var code: OperationCode { .collection(12) }
     package var isShort: Bool { true }
-    package var changedHash: Key? { key }
+    package var changedHashKey: Key? { key }
     package var hasShortAnswer: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) {
@@ -149,7 +149,7 @@ struct HashIncrementDecimal: WriteOperation {
     }
 
     var code: OperationCode { .collection(13) }
-    var changedHash: Key? { key }
+    var changedHashKey: Key? { key }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .readWrite)

@@ -23,7 +23,7 @@ package struct CountExisting: ReadOperation, SplitsByShard {
         ) { .read(CountExisting(keys: try $0.keys(from: 1)), .integer) }
     }
 
-    package static var answersEachKey: Bool { false }
+    package static var answersPerKey: Bool { false }
     package var code: OperationCode { .kind(3, level: 1) }
     package var hasShortAnswer: Bool { true }
 

@@ -18,7 +18,7 @@ package struct DeleteKeys: WriteOperation, SplitsByShard {
         ) { .write(DeleteKeys(keys: try $0.keys(from: 1)), .integer) }
     }
 
-    package static var answersEachKey: Bool { false }
+    package static var answersPerKey: Bool { false }
     package var code: OperationCode { .kind(3, level: 1, takesSteps: true) }
     package var isShort: Bool { keys.count == 1 }
     package var onlyRemoves: Bool { true }

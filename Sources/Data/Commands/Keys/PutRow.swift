@@ -120,7 +120,7 @@ package struct PutRow: WriteOperation {
                 try rows.change(strings[index], to: strings[index + 1], in: &collection)
             }
             (collection.count, collection.details) = (count, details.map { UInt64(bitPattern: $0) })
-            collection.order = context.isFourthLevel ? order : nil
+            collection.order = context.isAtLeastLevel4 ? order : nil
             try rows.put(key, collection, expiry: expiry, slot: context.slot)
         }
         return .done

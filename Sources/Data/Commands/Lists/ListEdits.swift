@@ -30,7 +30,7 @@ struct ListSet: WriteOperation {
     /// After insertions or removals in the middle, an index is found by counting from the nearer end. `progress.count` is the count so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows), let index = list.header.indexes(index, index)?.lowerBound,
-            case let positions = ListPositions(list.header), !positions.areRegular(list.header.count)
+            case let positions = ListPositions(list.header), !positions.areEvenlySpaced(list.header.count)
         else { return try apply(to: &rows, in: context) }
         let after = Int(clamping: list.header.count) - 1 - Int(index)
         let before = Int(index)

@@ -139,10 +139,10 @@ struct ListPop: PopOperation {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         for (index, key) in keys.enumerated() where count > 1 {
             guard var list = try OpenCollection(existing: key, .list, in: rows) else { continue }
-            if progress.isShortPop(count, from: list.header, work: 1 + Work.write) { break }
+            if progress.reserveShortPop(count, from: list.header, work: 1 + Work.write) { break }
             let range = ListPositions(list.header).range(from: end)
             if !progress.isRemoving {
-                guard try progress.readPopped(range, of: list.header, in: rows, valueCount: Int(count), { [$0.value] }) else { return nil }
+                guard try progress.readPopAnswer(range, of: list.header, in: rows, valueCount: Int(count), { [$0.value] }) else { return nil }
                 guard progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
             }
             let (removals, isLast) = try progress.removals(in: range, of: list.header, rows, limit: progress.strings.count - progress.count)

@@ -48,7 +48,7 @@ struct ListPositions {
     mutating func removed(_ position: UInt64) { if !position.isMultiple(of: Self.step) { inGapsCount -= min(1, inGapsCount) } }
 
     /// Whether the elements are evenly spaced, so that a position can be computed from an index.
-    func areRegular(_ count: UInt64) -> Bool { inGapsCount == 0 && last &- first == (count &- 1) &* Self.step }
+    func areEvenlySpaced(_ count: UInt64) -> Bool { inGapsCount == 0 && last &- first == (count &- 1) &* Self.step }
 
     /// Returns the range of all elements, starting at `end`. Popped elements may still be in the file, but lie outside this range, so a
     /// queue does not rescan them on each pop.
@@ -80,7 +80,7 @@ extension OpenCollection {
         guard !elements.isEmpty else { return }
         var positions = ListPositions(header)
         // If only the ends of an evenly spaced list are removed, the new ends need no lookup.
-        var areEndsKnown = positions.areRegular(header.count)
+        var areEndsKnown = positions.areEvenlySpaced(header.count)
         for element in elements {
             try remove(element, from: &rows)
             let position = ListPositions.position(at: element.subkey)
@@ -110,7 +110,7 @@ extension ReadableRows {
     func listElement(at end: ListEnd, of list: Collection) throws -> Element? {
         let positions = ListPositions(list)
         // Try a point lookup first. A range query always reads the file, but the lookup of a recently pushed element does not.
-        return try wholeElement(ListPositions.subkey(end == .left ? positions.first : positions.last), of: list)
+        return try elementWithSubkey(ListPositions.subkey(end == .left ? positions.first : positions.last), of: list)
             ?? elements(in: positions.range(from: end), of: list, limit: 1).first
     }
 
@@ -120,9 +120,9 @@ extension ReadableRows {
         let index = index < 0 ? index + count : index
         guard index >= 0, index < count else { return nil }
         let positions = ListPositions(list)
-        if positions.areRegular(list.count) {
+        if positions.areEvenlySpaced(list.count) {
             let subkey = ListPositions.subkey(positions.first &+ UInt64(index) &* ListPositions.step)
-            if let found = try wholeElement(subkey, of: list) { return found }
+            if let found = try elementWithSubkey(subkey, of: list) { return found }
         }
         let end: ListEnd = index > count / 2 ? .right : .left
         return try element(atIndex: UInt64(end == .right ? count - 1 - index : index), in: positions.range(from: end), of: list)

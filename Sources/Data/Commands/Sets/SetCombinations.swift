@@ -48,12 +48,12 @@ struct SetCombine: ReadOperation {
             return .integer(count)
         }
         var answer = BoundedAnswer()
-        try operation.forEachMember(of: keys, in: rows, isOrdered: context.isFourthLevel) { subkey in
+        try operation.forEachMember(of: keys, in: rows, isOrdered: context.isAtLeastLevel4) { subkey in
             answer.append(nameAt: subkey)
             return !answer.isTooLong
         }
         // Redis collects a union or a difference in a new set, which sorts integers.
-        guard context.isFourthLevel, keys.count > 1, operation != .intersection, answer.count <= SmallCollection.integersMax,
+        guard context.isAtLeastLevel4, keys.count > 1, operation != .intersection, answer.count <= SmallCollection.integersMax,
             case let members = Array(answer.values),
             let ascending = SmallCollection.ascendingIndexes(of: members, { $0?.asInteger })
         else { return answer.outcome }
@@ -84,7 +84,7 @@ struct SetCombineInto: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         var subkeys: [Bytes] = []
-        try operation.forEachMember(of: sources, in: rows, isOrdered: context.isFourthLevel) {
+        try operation.forEachMember(of: sources, in: rows, isOrdered: context.isAtLeastLevel4) {
             subkeys.append($0)
             return true
         }
@@ -98,7 +98,7 @@ struct SetCombineInto: WriteOperation {
         if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
         let sets = try sources.map { try rows.collection(of: $0, .set) }
         var draft = OpenCollection(draft: progress, .set, for: destination, in: &rows)
-        let isDone = try operation.scanSources(sets, isOrdered: context.isFourthLevel, &progress, in: &rows) { member, index, rows in
+        let isDone = try operation.scanSources(sets, isOrdered: context.isAtLeastLevel4, &progress, in: &rows) { member, index, rows in
             guard try operation.includes(member.subkey, of: sets, at: index, in: rows) else { return }
             try draft.addMember(MemberSubkey.member(member.subkey), in: &rows, context)
         }

@@ -10,7 +10,7 @@ extension OpenCollection {
     }
 
     mutating func addNewMember(at subkey: Bytes, in rows: inout some Rows, _ context: OperationContext) throws {
-        try countMember(at: subkey, in: rows, context)
+        try registerNewMember(at: subkey, in: rows, context)
         try put([], at: subkey, insteadOf: nil, in: &rows)
     }
 
@@ -107,7 +107,7 @@ struct SetPop: WriteOperation {
     /// Nil if the members can't fit into an answer.
     private func draw(from set: Collection, in rows: some ReadableRows, _ context: OperationContext) throws -> [Element]? {
         guard hasSameEffectInSteps, !isSingle, context.rules >= .seventh else {
-            var draw = MemberDraw(set, seed: seed, withValues: true)
+            var draw = MemberSampler(set, seed: seed, withValues: true)
             return isSingle
                 ? try draw.next(from: rows).map { [$0] } ?? [] : try draw.distinct(Int(clamping: count), from: rows, in: context)
         }
@@ -126,12 +126,12 @@ struct SetPop: WriteOperation {
     /// Phase n reads the nth range.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let work = Work.lookUp + Work.write
-        guard !isSingle, let set = try rows.collection(of: key, .set), !progress.isShortPop(count, from: set, work: 3 * work) else {
+        guard !isSingle, let set = try rows.collection(of: key, .set), !progress.reserveShortPop(count, from: set, work: 3 * work) else {
             return try apply(to: &rows, in: context)
         }
         let ranges = rangesOfLongPop
         while progress.phase < ranges.count {
-            let isRead = try progress.readPopped(ranges[progress.phase], of: set, in: rows, valueCount: Int(count)) {
+            let isRead = try progress.readPopAnswer(ranges[progress.phase], of: set, in: rows, valueCount: Int(count)) {
                 [MemberSubkey.member($0.subkey)]
             }
             guard isRead else { return nil }

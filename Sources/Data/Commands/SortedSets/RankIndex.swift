@@ -66,7 +66,7 @@ enum RankIndex {
 
     /// Applies a change that the header does not count yet. If `rows` does not count work, `settle` updates the boundaries later.
     static func change(_ change: Change, in open: inout OpenCollection, _ rows: inout some Rows) throws {
-        guard !rows.countsWork else { return try applyAlone(change, to: &open, &rows) }
+        guard !rows.countsWork else { return try applySingle(change, to: &open, &rows) }
         if level(of: change.member) == 0 {
             try changeEntry(change, in: &open, &rows)
             // Without boundaries there is no count to correct.
@@ -96,7 +96,7 @@ enum RankIndex {
         try correctCounts(plain, in: &open, &rows)
         for change in ofBoundaries { open.header.count &-= change.difference }
         for change in ofBoundaries {
-            try applyAlone(change, to: &open, &rows)
+            try applySingle(change, to: &open, &rows)
             open.header.count &+= change.difference
         }
     }
@@ -126,7 +126,7 @@ enum RankIndex {
     }
 
     /// Applies one change immediately. A `WorkLimit` counts its reads and writes, so they must never change.
-    private static func applyAlone(_ change: Change, to open: inout OpenCollection, _ rows: inout some Rows) throws {
+    private static func applySingle(_ change: Change, to open: inout OpenCollection, _ rows: inout some Rows) throws {
         if change.isInsertion {
             try insert(change.score, change.member, into: &open, &rows)
         } else {
@@ -242,7 +242,7 @@ enum RankIndex {
         _ entry: Bytes, _ level: Int, _ first: Bytes, _ collection: Collection, _ rows: some ReadableRows
     ) throws -> Element? {
         let others = boundaries(level, from: first, to: entry, isReversed: true)
-        return try rows.indexElement(in: others, of: collection.id) ?? rows.wholeElement(boundary(level, []), of: collection)
+        return try rows.indexElement(in: others, of: collection.id) ?? rows.elementWithSubkey(boundary(level, []), of: collection)
     }
 
     // MARK: Look-ups
@@ -259,7 +259,7 @@ enum RankIndex {
         _ body: (Element) throws -> Bool
     ) throws {
         if start.isEmpty {
-            guard let beginning = try rows.wholeElement(boundary(level, []), of: collection), try body(beginning) else { return }
+            guard let beginning = try rows.elementWithSubkey(boundary(level, []), of: collection), try body(beginning) else { return }
         }
         try rows.forEachElement(in: boundaries(level, from: start.isEmpty ? first : start, to: end), of: collection, body)
     }

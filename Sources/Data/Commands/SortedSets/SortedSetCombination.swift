@@ -43,7 +43,7 @@ struct SortedSetCombination: Equatable, Sendable {
     fileprivate struct Sources {
         let collections: [Collection?]
         let weights: [Double]
-        let isFourthLevel: Bool
+        let isAtLeastLevel4: Bool
     }
 
     fileprivate func sources(in rows: some ReadableRows, _ context: OperationContext) throws -> Sources {
@@ -55,10 +55,10 @@ struct SortedSetCombination: Equatable, Sendable {
         let sizes = collections.map { $0?.count ?? 0 }
         var order = Array(keys.indices)
         // Redis goes from the smallest set to the largest, and the order decides how a sum is rounded.
-        if context.isFourthLevel, operation != .difference { order.sort { (sizes[$0], $0) < (sizes[$1], $1) } }
+        if context.isAtLeastLevel4, operation != .difference { order.sort { (sizes[$0], $0) < (sizes[$1], $1) } }
         return Sources(
             collections: order.map { collections[$0] }, weights: order.map { weights.isEmpty ? 1 : weights[$0].number },
-            isFourthLevel: context.isFourthLevel)
+            isAtLeastLevel4: context.isAtLeastLevel4)
     }
 
     func scores(in rows: some ReadableRows, _ context: OperationContext) throws -> [Bytes: Double] {
@@ -84,10 +84,10 @@ struct SortedSetCombination: Equatable, Sendable {
             let product =
                 (sources.collections[index]?.kind == .set ? 1 : Score(bytes: value).number) * sources.weights[index]
             // Redis treats 0 * infinity as 0 only in an intersection's first source. Later it resets a sum, and MIN and MAX ignore it.
-            if product.isNaN, let earlier, operation == .intersection, sources.isFourthLevel { return aggregate == .sum ? 0 : earlier }
+            if product.isNaN, let earlier, operation == .intersection, sources.isAtLeastLevel4 { return aggregate == .sum ? 0 : earlier }
             let score = product.isNaN ? 0 : product
             // Of 0 and -0, Redis keeps the first.
-            if let earlier, earlier == score, aggregate == .maximum, sources.isFourthLevel { return earlier }
+            if let earlier, earlier == score, aggregate == .maximum, sources.isAtLeastLevel4 { return earlier }
             return earlier.map { aggregate.combine($0, score) } ?? score
         }
         guard operation == .intersection else {
@@ -115,7 +115,7 @@ struct SortedSetCombine: ReadOperation {
             "zintercard", arity: -3, [.readonly, .movableKeys], keys: .counted(at: 1, .readOnly, .access), .sortedSet, since: "7.0.0",
             complexity: "O(N*K)", "Returns how many members the sorted sets have in common."
         ) {
-            guard $0.arguments.integer(1) != 0 else { throw $0.withoutInputKeys }
+            guard $0.arguments.integer(1) != 0 else { throw $0.noInputKeysError }
             let (keys, next) = try $0.countedKeys(at: 1)
             let common = SortedSetCombination(
                 keys: keys, operation: .intersection, countsOnly: true, countLimit: try $0.cardinalityLimit(at: next))
@@ -213,12 +213,12 @@ struct SortedSetStoreCombined: WriteOperation {
 }
 
 extension CommandRequest {
-    fileprivate var withoutInputKeys: RequestError { RequestError("ERR at least 1 input key is needed for '\(name)' command") }
+    fileprivate var noInputKeysError: RequestError { RequestError("ERR at least 1 input key is needed for '\(name)' command") }
 
     /// `[destination] numkeys key … [WEIGHTS weight …] [AGGREGATE <SUM | MIN | MAX>] [WITHSCORES]`
     fileprivate func combination(_ operation: SetOperation, stores: Bool) throws -> (combination: SortedSetCombination, withScores: Bool) {
         let index = stores ? 2 : 1
-        guard try integer(index) > 0 else { throw withoutInputKeys }
+        guard try integer(index) > 0 else { throw noInputKeysError }
         guard try integer(index) < count - index else { throw RequestError.syntax }
         let (keys, next) = try countedKeys(at: index)
         var combination = SortedSetCombination(keys: keys, operation: operation)

@@ -210,20 +210,20 @@ struct SortedSetPop: PopOperation {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         for (index, key) in keys.enumerated() where count > 1 {
             guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { continue }
-            if progress.isShortPop(count, from: set.header, work: RankIndex.changeWork) { break }
+            if progress.reserveShortPop(count, from: set.header, work: RankIndex.changeWork) { break }
             if !progress.isRemoving {
                 let all = RankIndex.subkeys(from: [], to: nil, isReversed: takesHighest)
-                let isRead = try progress.readPopped(all, of: set.header, in: rows, valueCount: 2 * Int(min(count, .max / 2))) {
+                let isRead = try progress.readPopAnswer(all, of: set.header, in: rows, valueCount: 2 * Int(min(count, .max / 2))) {
                     [RankIndex.member(at: $0.subkey), RankIndex.score(at: $0.subkey).text]
                 }
                 guard isRead else { return nil }
                 guard progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
             }
-            let limit = min(progress.strings.count / 2 - progress.count, progress.affordable(ScoredRun.work))
-            try set.remove(ScoredRun(SortedSetRange(isReversed: takesHighest), of: set.header, in: rows, limit: limit), from: &rows)
+            let limit = min(progress.strings.count / 2 - progress.count, progress.affordable(ScoredRangeRemoval.work))
+            try set.remove(ScoredRangeRemoval(SortedSetRange(isReversed: takesHighest), of: set.header, in: rows, limit: limit), from: &rows)
             try set.finish(in: &rows, slot: context.slot)
             progress.count = progress.count + limit
-            progress.workLeft = progress.workLeft - limit * ScoredRun.work
+            progress.workLeft = progress.workLeft - limit * ScoredRangeRemoval.work
             return progress.count < progress.strings.count / 2 ? nil : Popped(keyIndex: index, values: progress.strings).outcome
         }
         return try apply(to: &rows, in: context)
@@ -277,12 +277,12 @@ struct SortedSetRemoveRange: SteppedWrite {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { return .integer(Int64(progress.count)) }
         var rest = range
-        var limit = progress.affordable(ScoredRun.work)
+        var limit = progress.affordable(ScoredRangeRemoval.work)
         if let first = progress.numbers.first.map({ Int64(clamping: $0) }) {
             rest = SortedSetRange(bounds: .ranks(first, -1))
             limit = min(limit, Int(clamping: progress.numbers[1]) - progress.count)
         }
-        let run = try ScoredRun(rest, of: set.header, in: rows, limit: limit)
+        let run = try ScoredRangeRemoval(rest, of: set.header, in: rows, limit: limit)
         if progress.numbers.isEmpty, run.members.count == limit {
             let ranks = try rows.ranks(of: range, in: set.header)
             progress.numbers = [UInt64(ranks.lowerBound), UInt64(ranks.count)]
@@ -295,7 +295,7 @@ struct SortedSetRemoveRange: SteppedWrite {
         try set.remove(run, from: &rows)
         try set.finish(in: &rows, slot: context.slot)
         progress.count = progress.count + run.members.count
-        progress.workLeft = progress.workLeft - run.members.count * ScoredRun.work
+        progress.workLeft = progress.workLeft - run.members.count * ScoredRangeRemoval.work
         return progress.count < total && !run.members.isEmpty ? nil : .integer(Int64(progress.count))
     }
 

@@ -149,7 +149,7 @@ extension SortedSetRange.Bound<Bytes> {
 
 extension SortedSetRange {
     /// Redis scans sets up to this size linearly. In those, a range of names also works if the scores differ but ascend with the names.
-    private static let scannedMax: Int = 128
+    private static let linearScanMax: Int = 128
     fileprivate static let skippedOneByOneMax: Int64 = 128
 
     /// Returns the range's subkeys, ignoring offset and count, or nil if it is empty. A range of ranks ends after `limit` members.
@@ -169,8 +169,8 @@ extension SortedSetRange {
         case .scores(let lower, let upper):
             if lower.kind != .unbounded { start = Bytes(ordered: lower.value.order + (lower.kind == .exclusive ? 1 : 0)) }
             if upper.kind != .unbounded { end = Bytes(ordered: upper.value.order + (upper.kind == .inclusive ? 1 : 0)) }
-        case .names(let lower, let upper) where set.count <= Self.scannedMax:
-            let all = try rows.elements(in: RankIndex.subkeys(from: [], to: nil), of: set, limit: Self.scannedMax)
+        case .names(let lower, let upper) where set.count <= Self.linearScanMax:
+            let all = try rows.elements(in: RankIndex.subkeys(from: [], to: nil), of: set, limit: Self.linearScanMax)
             let run = all.map { RankIndex.entry(at: $0.subkey) }
                 .drop { lower.excludes($0.dropFirst(8), asUpper: false) }.prefix { !upper.excludes($0.dropFirst(8), asUpper: true) }
             guard let first = run.first, let last = run.last else { return nil }
@@ -223,13 +223,13 @@ extension ReadableRows {
 
     /// Calls `body` with the element of each member's entry, until it returns false.
     func forEachElement(in range: SortedSetRange, of set: Collection, _ body: (Element) throws -> Bool) throws {
-        guard var run = try run(of: range, in: set).map(MemberRun.init) else { return }
+        guard var run = try run(of: range, in: set).map(MemberRangeCursor.init) else { return }
         try forEachElement(in: run.subkeys, of: set, expected: run.expectedCount) { element in try run.pass { try body(element) } }
     }
 
     /// Like `forEachElement`, but without copying the elements if the rows support that.
     func forEachElementInPlace(in range: SortedSetRange, of set: Collection, _ body: InPlaceElementVisitor) throws {
-        guard var run = try run(of: range, in: set).map(MemberRun.init) else { return }
+        guard var run = try run(of: range, in: set).map(MemberRangeCursor.init) else { return }
         if range.order == .rank { try expectToRead(elementCount: UInt64(clamping: run.rest)) }
         if try tryReadingInPlace(run.subkeys, of: set.id, { subkey, value in run.pass { body(subkey, value) } }) { return }
         try forEachElement(in: run.subkeys, of: set, expected: run.expectedCount) { element in
@@ -239,7 +239,7 @@ extension ReadableRows {
 }
 
 /// Applies a range's offset and count while the elements of `subkeys` are visited.
-private struct MemberRun {
+private struct MemberRangeCursor {
     let subkeys: ElementRange
     private var skipped: Int64
     private(set) var rest: Int64

@@ -126,7 +126,7 @@ struct SortedSetStoreRange: WriteOperation {
     var range = SortedSetRange()
 
     static let commands: [DataCommand] = .single(
-        "zrangestore", arity: -5, .slowWrite, keys: .storesFromOne, .sortedSet, since: "6.2.0", complexity: "O(log(N)+M)",
+        "zrangestore", arity: -5, .slowWrite, keys: .storesFromSource, .sortedSet, since: "6.2.0", complexity: "O(log(N)+M)",
         "Stores the members in a range as another sorted set."
     ) {
         let (range, withScores) = try $0.sortedSetRange(at: 3, by: nil, isReversed: false)
@@ -175,7 +175,7 @@ struct SortedSetStoreRange: WriteOperation {
 
 extension KeyPositions {
     /// Overwrites the first key with data read from the second.
-    static let storesFromOne: KeyPositions = .one(.overwrite, .update) + .run(2, 2, [.readOnly, .access])
+    static let storesFromSource: KeyPositions = .one(.overwrite, .update) + .run(2, 2, [.readOnly, .access])
 }
 
 extension CommandRequest {

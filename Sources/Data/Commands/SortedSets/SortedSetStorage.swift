@@ -6,7 +6,7 @@ struct ScoredMember: Equatable, Sendable {
 }
 
 /// The elements to remove for a range of a sorted set's members.
-struct ScoredRun {
+struct ScoredRangeRemoval {
     /// The members' `RankIndex` entries, ascending.
     private(set) var entries: [ElementRemoval] = []
     private(set) var members: [ElementRemoval] = []
@@ -49,7 +49,7 @@ extension OpenCollection {
     }
 
     /// Removes adjacent members without a lookup for each.
-    mutating func remove(_ run: ScoredRun, from rows: inout some Rows) throws {
+    mutating func remove(_ run: ScoredRangeRemoval, from rows: inout some Rows) throws {
         try RankIndex.remove(run.entries, from: &self, &rows)
         // Remove in subkey order, so that the table passes each removed element only once.
         let order = run.members.indices.map { (hash: MemberSubkey.hash(at: run.members[$0].subkey), index: $0) }

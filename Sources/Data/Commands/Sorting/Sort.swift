@@ -11,7 +11,7 @@ struct Sort: ReadOperation {
     var count: Int64 = -1
     var isUnsorted: Bool = false
     /// Whether a set's members are sorted by their bytes even if no order is requested. As in Redis, this is for scripts and `STORE`.
-    var ordersSets: Bool = false
+    var alwaysSortsSets: Bool = false
     /// The `BY` pattern. If it is empty, each element is its own weight.
     var weightPattern: Bytes = []
     /// The patterns of `GET`.
@@ -50,7 +50,7 @@ struct Sort: ReadOperation {
         // A pattern without `*` gives all elements the same weight, so they stay unsorted.
         sort.isUnsorted = !sort.weightPattern.isEmpty && !sort.weightPattern.contains(UInt8(ascii: "*"))
         sort.key = try request.key(1)
-        sort.ordersSets = destination != nil
+        sort.alwaysSortsSets = destination != nil
         return destination.map { .write(SortInto(destination: $0, sort: sort), .integer) } ?? .read(sort, .values)
     }
 
@@ -60,7 +60,7 @@ struct Sort: ReadOperation {
 
     var inScript: Sort {
         var sort = self
-        sort.ordersSets = true
+        sort.alwaysSortsSets = true
         return sort
     }
 
@@ -71,10 +71,10 @@ struct Sort: ReadOperation {
         coder.number(&offset)
         coder.number(&count)
         coder.flag(&isUnsorted)
-        var lastFlag: Int64? = ordersSets ? 1 : nil
+        var lastFlag: Int64? = alwaysSortsSets ? 1 : nil
         coder.trailingNumber(&lastFlag)
         coder.require(lastFlag ?? 1 == 1, "a flag")
-        ordersSets = lastFlag != nil
+        alwaysSortsSets = lastFlag != nil
         coder.string(&weightPattern)
         coder.strings(&resultPatterns)
     }
@@ -102,7 +102,7 @@ struct Sort: ReadOperation {
             elements = entries.map(\.element)
         }
         // Release 0.2.0 does not reverse a list that is not sorted.
-        if collection?.kind == .list, isUnsorted, isDescending, !context.isSecondLevel { elements.reverse() }
+        if collection?.kind == .list, isUnsorted, isDescending, !context.isBelowLevel3 { elements.reverse() }
         var answer = BoundedAnswer()
         for element in elements[kept(of: elements.count)] {
             let fits: Bool = try forEachResult(of: element, in: rows, context) { result in
@@ -114,14 +114,14 @@ struct Sort: ReadOperation {
         return .success(answer)
     }
 
-    func reorders(_ kind: Collection.Kind) -> Bool { !isUnsorted || ordersSets && kind == .set }
+    func reorders(_ kind: Collection.Kind) -> Bool { !isUnsorted || alwaysSortsSets && kind == .set }
 
     /// Returns the element with its weight, or nil if the weight must be a number and is not.
     func entry(of element: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws -> SortEntry? {
         if isUnsorted || isByText && weightPattern.isEmpty { return SortEntry(element: element) }
         let weight = weightPattern.isEmpty ? element : try value(of: weightPattern, for: element, in: rows, context)
         guard !isByText, let weight else { return SortEntry(element: element, text: weight ?? []) }
-        if weight.isEmpty, context.isFourthLevel { return SortEntry(element: element) }
+        if weight.isEmpty, context.isAtLeastLevel4 { return SortEntry(element: element) }
         return Double(String(decoding: weight, as: UTF8.self)).flatMap { $0.isNaN ? nil : SortEntry(element: element, number: $0) }
     }
 
@@ -159,7 +159,7 @@ struct Sort: ReadOperation {
         let name = Bytes(pattern[..<star] + element + rest[..<(arrow ?? rest.endIndex)])
         let database = Database(of: key)
         // In release 0.2.0, the patterns name stored keys.
-        let stored = context.isSecondLevel && database == .first ? name : database.stored(name)
+        let stored = context.isBelowLevel3 && database == .first ? name : database.stored(name)
         do {
             guard let arrow else { return try rows.value(of: stored) }
             return try rows.collection(of: stored, .hash).flatMap { try rows.member(Bytes(rest[(arrow + 2)...]), of: $0)?.value }
@@ -184,7 +184,7 @@ struct SortInto: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         // Release 0.2.0 stores a result of any size, so its log entries must do the same here.
-        switch try sort.result(from: rows, in: context, isBounded: !context.isSecondLevel) {
+        switch try sort.result(from: rows, in: context, isBounded: !context.isBelowLevel3) {
         case .failure(let failure): return .failed(failure)
         case .success(let result):
             var list = try OpenCollection(replacing: destination, .list, in: &rows)

@@ -29,7 +29,7 @@ struct SortSteps {
         guard source.kind != .hash, source.kind != .stream else { throw WrongKind() }
         var list = OpenCollection(draft: progress, .list, for: destination, in: &rows)
         let isFirstPhase = progress.phase == 1
-        let bytesMax = max(progress.workLeft, 0) * Work.bytesOfUnit
+        let bytesMax = max(progress.workLeft, 0) * Work.bytesPerUnit
         let (page, isLast): ([Element], Bool) = try nextPage(&progress, of: list.header, rows)
         var byteCount = 0
         for element in page {

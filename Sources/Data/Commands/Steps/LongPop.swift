@@ -9,7 +9,7 @@ extension WriteProgress {
     var isRemoving: Bool { phase == Self.removing }
 
     /// Returns whether the whole pop fits in this step, and if so, charges its work.
-    mutating func isShortPop(_ wanted: Int64, from collection: Collection, work: Int) -> Bool {
+    mutating func reserveShortPop(_ wanted: Int64, from collection: Collection, work: Int) -> Bool {
         let count = Int(clamping: min(wanted, Int64(clamping: collection.count)))
         guard strings.isEmpty, count <= affordable(work) else { return false }
         workLeft -= max(count, 0) * work
@@ -17,7 +17,7 @@ extension WriteProgress {
     }
 
     /// Adds elements to the answer until it has `valueCount` values, or is too large. Returns false if the step's work ran out first.
-    mutating func readPopped(
+    mutating func readPopAnswer(
         _ range: ElementRange, of collection: Collection, in rows: some ReadableRows, valueCount: Int, _ values: (Element) -> [Bytes]
     ) throws -> Bool {
         guard strings.count < valueCount, count <= Outcome.bytesMax else { return true }

@@ -89,7 +89,7 @@ struct GroupClaim: WriteOperation {
             if !returnsOnlyIDs { try budget.spend(entry.value.count) }
             if let item = reads.value(of: id, byteCount: \.byteCount, read: { answer(for: entry) }) { claimed.append(item) }
         }
-        if context.isFourthLevel { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.seenAt = now } }
+        if context.isAtLeastLevel4 { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.seenAt = now } }
         try open.stream.finish(in: &rows, slot: context.slot)
         return .items(claimed)
     }
@@ -120,12 +120,12 @@ struct GroupClaim: WriteOperation {
             try open.save(in: &rows)
         }
         // In Redis, an entry that `FORCE` makes pending starts with one delivery, before the claim adds its own.
-        let oldCount = old?.count ?? (context.isFourthLevel ? 1 : nil)
+        let oldCount = old?.count ?? (context.isAtLeastLevel4 ? 1 : nil)
         let count = deliveryCount.map(UInt64.init(clamping:)) ?? oldCount.map { $0 + (returnsOnlyIDs ? 0 : 1) } ?? 1
         try open.addPending(id, StreamDelivery(time: deliveryTime(at: now), count: count, consumer: consumer), in: &rows)
         try open.changeConsumer(consumer, in: &rows) {
             $0.pendingCount += 1
-            if old != nil || context.isFourthLevel { ($0.seenAt, $0.activeAt) = (now, now) }
+            if old != nil || context.isAtLeastLevel4 { ($0.seenAt, $0.activeAt) = (now, now) }
         }
         return .claimed(entry)
     }
@@ -239,7 +239,7 @@ struct GroupClaimNext: WriteOperation {
             }
         }
         // Release 0.2.0 creates a consumer only when it claims something.
-        if !context.isSecondLevel { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.seenAt = now } }
+        if !context.isBelowLevel3 { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.seenAt = now } }
         try open.stream.finish(in: &rows, slot: context.slot)
         return .items([.value((pending.first?.streamID ?? .zero).text), .items(claimed), .values(removed)])
     }

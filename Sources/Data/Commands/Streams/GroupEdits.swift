@@ -111,7 +111,7 @@ struct GroupRemove: WriteOperation {
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         var open = try OpenGroup(group, at: key, in: rows)
-        guard try open?.leaveFewPending(of: nil, &progress, in: &rows, slot: context.slot) ?? true else { return nil }
+        guard try open?.drainPending(of: nil, &progress, in: &rows, slot: context.slot) ?? true else { return nil }
         return try apply(to: &rows, in: context)
     }
 
@@ -168,7 +168,7 @@ struct ConsumerChange: WriteOperation {
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         var open = removes ? try OpenGroup(group, at: key, in: rows) : nil
-        guard try open?.leaveFewPending(of: consumer, &progress, in: &rows, slot: context.slot) ?? true else { return nil }
+        guard try open?.drainPending(of: consumer, &progress, in: &rows, slot: context.slot) ?? true else { return nil }
         let outcome = try apply(to: &rows, in: context)
         return if case .integer(let count) = outcome { .integer(count + Int64(progress.count)) } else { outcome }
     }

@@ -131,7 +131,7 @@ package struct GroupRead: WriteOperation {
                 try isPending
                 ? pendingAnswer(element.streamID, rows.entry(element.streamID, of: stream)).byteCount : element.streamEntryByteCount
             // Stop before the answer gets too large, since earlier steps can't be undone.
-            page.isAnswerFull = byteCount + size >= (isPending ? bytesMax - 128 : bytesOfNewEntriesMax(in: context))
+            page.isAnswerFull = byteCount + size >= (isPending ? bytesMax - 128 : newEntriesBytesMax(in: context))
             guard !page.isAnswerFull else { return false }
             page.count = page.count + 1
             page.last = element.streamID
@@ -144,7 +144,7 @@ package struct GroupRead: WriteOperation {
         return page
     }
 
-    private func bytesOfNewEntriesMax(in context: OperationContext) -> Int {
+    private func newEntriesBytesMax(in context: OperationContext) -> Int {
         min(Outcome.bytesMax, context.answerBytesMax) / 2 - 64 * keys.count
     }
 
@@ -154,7 +154,7 @@ package struct GroupRead: WriteOperation {
         if let first = open.state.last.next {
             try rows.forEachElement(in: StreamSubkey.entries(first, .last), of: open.stream.header) {
                 byteCount += $0.streamEntryByteCount
-                if context.rules >= .seventh, !entries.isEmpty, byteCount >= bytesOfNewEntriesMax(in: context) { return false }
+                if context.rules >= .seventh, !entries.isEmpty, byteCount >= newEntriesBytesMax(in: context) { return false }
                 entries.append($0)
                 // Entries that don't fit are left for the next command.
                 return entries.count < count ?? .max && byteCount < min(Outcome.bytesMax, context.answerBytesMax) / 2
@@ -177,7 +177,7 @@ package struct GroupRead: WriteOperation {
         open.state.last = last
         let stream = open.stream.header
         // Derive an unknown count from the first entry, or it would depend on where a step ends.
-        if open.state.readCount == nil, !context.isSecondLevel {
+        if open.state.readCount == nil, !context.isBelowLevel3 {
             open.state.readCount = try rows.addedCount(upTo: entries[0].streamID, in: stream)?.reduced(by: 1)
         }
         open.state.readCount = try open.state.readCount.map { $0 + UInt64(entries.count) } ?? rows.addedCount(upTo: last, in: stream)

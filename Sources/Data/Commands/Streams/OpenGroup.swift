@@ -56,7 +56,7 @@ struct OpenGroup {
 
     /// Removes a consumer and its pending entries. Returns the number of those entries.
     mutating func removeConsumer(_ consumer: Bytes, from rows: inout some Rows) throws -> UInt64 {
-        guard let stored = try rows.wholeElement(StreamSubkey.consumer(consumer, of: name), of: stream.header) else { return 0 }
+        guard let stored = try rows.elementWithSubkey(StreamSubkey.consumer(consumer, of: name), of: stream.header) else { return 0 }
         var count: UInt64 = 0
         var pages = ElementPages(StreamSubkey.pending(of: name, consumer), of: stream.header)
         while case let page = try pages.next(from: rows), !page.isEmpty {
@@ -73,7 +73,7 @@ struct OpenGroup {
 
     /// Returns true if this step has enough work left to remove all pending entries of the group, or of `consumer`. Otherwise it removes
     /// some, adds their number to `progress.count`, and returns false.
-    mutating func leaveFewPending(of consumer: Bytes?, _ progress: inout WriteProgress, in rows: inout some Rows, slot: UInt64) throws
+    mutating func drainPending(of consumer: Bytes?, _ progress: inout WriteProgress, in rows: inout some Rows, slot: UInt64) throws
         -> Bool
     {
         let limit = progress.affordable(Self.pendingWork)
@@ -103,7 +103,7 @@ struct OpenGroup {
     }
 
     private mutating func removeDelivery(_ id: StreamID, from rows: inout some Rows) throws -> StreamDelivery? {
-        guard let element = try rows.wholeElement(StreamSubkey.pending(id, of: name), of: stream.header) else { return nil }
+        guard let element = try rows.elementWithSubkey(StreamSubkey.pending(id, of: name), of: stream.header) else { return nil }
         try stream.remove(element, from: &rows)
         return StreamDelivery(bytes: element.value)
     }

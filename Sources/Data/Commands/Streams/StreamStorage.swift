@@ -160,7 +160,7 @@ extension ReadableRows {
         try elements(in: StreamSubkey.entries(.zero, .last, isReversed: true), of: stream, limit: 1).first
     }
 
-    func entry(_ id: StreamID, of stream: Collection) throws -> Element? { try wholeElement(StreamSubkey.entry(id), of: stream) }
+    func entry(_ id: StreamID, of stream: Collection) throws -> Element? { try elementWithSubkey(StreamSubkey.entry(id), of: stream) }
 
     func group(_ name: Bytes, of stream: Collection) throws -> StreamGroup? {
         try element(StreamSubkey.group(name), of: stream).map(StreamGroup.init(bytes:))

@@ -55,14 +55,14 @@ struct StreamTrimming: Equatable {
     /// The most entries to remove. 0 sets no limit.
     var limit: Int64 = 0
     /// Removes only whole blocks, so that a stream of bounded length is not trimmed at every addition.
-    var isInBlocks: Bool = false
+    var trimsWholeBlocks: Bool = false
     var policy: StreamReferences.Policy = .keep
 
     /// Sets the policy that the request named. As in Redis, only `KEEPREF` trims by blocks.
     mutating func follow(_ named: StreamReferences.Policy?) {
         guard let named, named != .keep, rule != .keepAll else { return }
         policy = named
-        isInBlocks = false
+        trimsWholeBlocks = false
     }
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -77,7 +77,7 @@ struct StreamTrimming: Equatable {
         coder.streamID(&threshold)
         rule = form == 0 ? .keepAll : form == 1 ? .length(threshold.milliseconds) : .before(threshold)
         coder.number(&limit)
-        coder.flag(&isInBlocks)
+        coder.flag(&trimsWholeBlocks)
         if policy != .keep { coder.choice(&policy) }
     }
 
@@ -99,7 +99,7 @@ struct StreamTrimming: Equatable {
         }
         guard countMax > 0 else { return true }
         guard policy == .keep else { return try trim(&stream, upTo: countMax, in: range, hasAdded: hasAdded, &progress, &rows) }
-        let least = isInBlocks ? Int(Self.entriesPerBlock) : 1
+        let least = trimsWholeBlocks ? Int(Self.entriesPerBlock) : 1
         let (oldest, isLast) = try progress.removals(in: range, of: stream.header, rows, limit: countMax, atLeast: least)
         let count = wholeBlocks(oldest.count, of: stream.header)
         for entry in oldest.prefix(count) { try stream.remove(entry, from: &rows) }
@@ -115,7 +115,7 @@ struct StreamTrimming: Equatable {
     ) throws -> Bool {
         let header = stream.header
         let references = try StreamReferences(policy, of: header, in: rows)
-        let passesOver = !hasAdded || header.streamState.addedCount.isMultiple(of: passInterval(references))
+        let passesOver = !hasAdded || header.streamState.addedCount.isMultiple(of: fullScanInterval(references))
         var oldest: [(id: StreamID, entry: ElementRemoval)] = []
         let isLast: Bool = try progress.scan(range, of: header, in: rows, work: Work.write + references.work) { entry in
             let id = entry.streamID
@@ -134,14 +134,14 @@ struct StreamTrimming: Equatable {
 
     /// With `~`, only one in this many additions scans past the pending entries, or each would take time proportional to the backlog.
     /// `limit` must cover the additions in between. A power of two still comes due while the backlog changes.
-    private func passInterval(_ references: StreamReferences) -> UInt64 {
+    private func fullScanInterval(_ references: StreamReferences) -> UInt64 {
         guard references.pendingCount > Self.entriesPerBlock, limit > 1 else { return 1 }
         return 1 << (63 - min(references.pendingCount, UInt64(limit) / 2).leadingZeroBitCount)
     }
 
-    /// With `isInBlocks`, rounds a number of oldest entries down to a block boundary.
+    /// With `trimsWholeBlocks`, rounds a number of oldest entries down to a block boundary.
     private func wholeBlocks(_ count: Int, of stream: Collection) -> Int {
-        guard isInBlocks else { return count }
+        guard trimsWholeBlocks else { return count }
         let earlierCount = stream.streamState.addedCount.reduced(by: stream.count)
         return max(0, count - Int((earlierCount &+ UInt64(count)) % UInt64(Self.entriesPerBlock)))
     }
@@ -149,7 +149,7 @@ struct StreamTrimming: Equatable {
     var words: CommandText { "\(ruleWords) \(policy.words)" }
 
     private var ruleWords: CommandText {
-        let isApproximate = isInBlocks || limit != 0
+        let isApproximate = trimsWholeBlocks || limit != 0
         switch rule {
         case .keepAll: return ""
         case .length(let length): return isApproximate ? "MAXLEN ~ \(length) LIMIT \(limit)" : "MAXLEN \(length)"
@@ -169,7 +169,7 @@ extension StreamTrimming {
             ? .length(UInt64(try options.integer(from: 0, else: "ERR The MAXLEN argument must be >= 0.")))
             : .before(try options.request.streamID(try options.next()))
         // With `MAXLEN ~ 0`, Redis also removes the last, partial block.
-        isInBlocks = isApproximate && rule != .length(0)
+        trimsWholeBlocks = isApproximate && rule != .length(0)
         // Redis has the same default, so that no command takes long.
         limit = isApproximate ? 100 * Self.entriesPerBlock : 0
         try takeLimit(from: &options)

@@ -20,7 +20,7 @@ package struct SetString: WriteOperation {
         var returnsPrevious: Bool = false
         var timeToLive: TimeToLive?
         /// Whether `KEEPTTL` also applies if the key was a collection. Release 0.2.0 drops that TTL, so this needs feature level 3.
-        var keepsAnyTTL: Bool = false
+        var keepsCollectionTTL: Bool = false
     }
 
     private indirect enum Box: Equatable { case options(Options) }
@@ -50,10 +50,10 @@ package struct SetString: WriteOperation {
     package var timeToLive: TimeToLive? { options.timeToLive }
 
     /// A copy of this write with the feature level 3 behavior of `KEEPTTL`. Nil without `KEEPTTL`.
-    package var keepingAnyTTL: SetString? {
+    package var keepingCollectionTTL: SetString? {
         guard timeToLive == .unchanged else { return nil }
         var set = self
-        set.options.keepsAnyTTL = true
+        set.options.keepsCollectionTTL = true
         return set
     }
 
@@ -124,7 +124,7 @@ package struct SetString: WriteOperation {
     package static let kindWithTTL: UInt8 = 19
 
     package var code: OperationCode {
-        box == nil || timeToLive == nil ? .kind(1, level: 1) : .kind(Self.kindWithTTL, level: options.keepsAnyTTL ? 3 : 2, hasTime: true)
+        box == nil || timeToLive == nil ? .kind(1, level: 1) : .kind(Self.kindWithTTL, level: options.keepsCollectionTTL ? 3 : 2, hasTime: true)
     }
     package var isShort: Bool { !returnsPrevious }
     package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }
@@ -158,7 +158,7 @@ package struct SetString: WriteOperation {
             coder.timeToLive(&timeToLive)
             options.timeToLive = timeToLive
         }
-        // Bits 0 and 1 are the condition, bit 2 is `returnsPrevious`, and bit 3 is `keepsAnyTTL`.
+        // Bits 0 and 1 are the condition, bit 2 is `returnsPrevious`, and bit 3 is `keepsCollectionTTL`.
         var (flags, expected): (UInt8, Bytes) =
             switch options.condition {
             case .always: (0, [])
@@ -167,7 +167,7 @@ package struct SetString: WriteOperation {
             case .ifEqual(let expected): (3, expected)
             }
         if options.returnsPrevious { flags |= 4 }
-        if options.keepsAnyTTL { flags |= 8 }
+        if options.keepsCollectionTTL { flags |= 8 }
         coder.number(&flags)
         coder.require(flags < (options.timeToLive == .unchanged ? 16 : 8), "the flags of a set")
         if flags & 3 == 3 { coder.string(&expected) }
@@ -175,7 +175,7 @@ package struct SetString: WriteOperation {
         guard flags != 0 || box != nil else { return }
         options.condition = flags & 3 == 0 ? .always : flags & 3 == 1 ? .ifAbsent : flags & 3 == 2 ? .ifPresent : .ifEqual(expected)
         options.returnsPrevious = flags & 4 != 0
-        options.keepsAnyTTL = flags & 8 != 0
+        options.keepsCollectionTTL = flags & 8 != 0
         self.options = options
     }
 
@@ -191,7 +191,7 @@ package struct SetString: WriteOperation {
             case .ifEqual(let expected): try (options.returnsPrevious ? previous : rows.value(of: key)) == expected
             }
         if isApplied {
-            if options.keepsAnyTTL, let instant = try rows.state(of: key)?.expiresAt {
+            if options.keepsCollectionTTL, let instant = try rows.state(of: key)?.expiresAt {
                 try rows.put(key, value, expiry: .at(instant), slot: context.slot)
             } else if let expiry = (options.timeToLive ?? .unlimited).expiry(at: rows.time) {
                 try rows.put(key, value, expiry: expiry, slot: context.slot)

@@ -61,7 +61,7 @@ struct SetStringsWithTTL: WriteOperation {
 
     private func set(_ pair: SetStrings.Pair) -> SetString {
         let set = SetString(key: pair.key, value: pair.value, timeToLive: timeToLive)
-        return set.keepingAnyTTL ?? set
+        return set.keepingCollectionTTL ?? set
     }
 
     var redisCommand: CommandText { "MSETEX \(pairs.count) \(each: pairs, \.words) \(condition.words) \(timeToLive.words())" }

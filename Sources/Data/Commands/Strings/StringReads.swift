@@ -12,7 +12,7 @@ package struct GetStrings: ReadOperation, SplitsByShard {
         complexity: "O(N)", "Returns the values of one or more keys."
     ) { .read(GetStrings(keys: try $0.keys(from: 1)), .values) }
 
-    package static var answersEachKey: Bool { true }
+    package static var answersPerKey: Bool { true }
     package var code: OperationCode { .kind(2, level: 1) }
 
     package mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .read) }

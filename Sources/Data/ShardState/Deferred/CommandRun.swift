@@ -24,7 +24,7 @@ struct CommandRun {
         let now = rows.time
         defer { rows.advance(to: now) }
         rows.setTime(to: progress.time)
-        let isFirst = try exchange(&progress.lastStep, with: step) == 0 && !goesWriteByWrite(interpreter, over: rows)
+        let isFirst = try exchange(&progress.lastStep, with: step) == 0 && !runsWriteByWrite(interpreter, over: rows)
         if isFirst, rows.isTraced { try report(.willWrite(command.mutation, slot: slot, position: nil), &rows) }
         if isFirst, let outcome = try performIfShort(isAtOwnSlot: step == slot, &interpreter, on: &rows, report: report) {
             guard step != slot else { return outcome }
@@ -49,7 +49,7 @@ struct CommandRun {
     }
 
     /// Whether the command is a batch that can't fail as a whole. Each client's command in it then reports its own events, as in a commit.
-    private func goesWriteByWrite(_ interpreter: borrowing Interpreter, over rows: some Rows) throws -> Bool {
+    private func runsWriteByWrite(_ interpreter: borrowing Interpreter, over rows: some Rows) throws -> Bool {
         guard case .transaction(let batch) = command.mutation, batch.isBatch, batch.reply == nil, command.workMax != nil,
             interpreter.serves(command.mutation, rules: command.rules)
         else { return false }
@@ -91,7 +91,7 @@ struct CommandRun {
                 // Use up this step's budget. Otherwise several such transactions could run back to back.
                 limit.workLeft = -Int(UInt32.max)
                 do {
-                    return try interpreter.perform(command, slot: slot, on: &rows, limit: command.makeLimitOfUndividedWork())
+                    return try interpreter.perform(command, slot: slot, on: &rows, limit: command.makeSingleStepWorkLimit())
                 } catch is TooMuchWork {
                     interpreter.absentKeys = absentKeys
                     return .failed(.tooMuchWorkAfterWaiting)

@@ -75,7 +75,7 @@ struct DeferredCommand: Sendable {
     var grownKey: Key? { if case .write(let write) = command.mutation, write.operation.onlyAdds { write.firstKey } else { nil } }
 
     /// Whether it may create or delete keys between steps. Any other command creates its key in its first or last step, and then keeps it.
-    var changesKeysBetweenSteps: Bool { if case .transaction = command.mutation { true } else { readWriteSet.writesSeveral } }
+    var changesKeysBetweenSteps: Bool { if case .transaction = command.mutation { true } else { readWriteSet.writesSeveralKeys } }
 }
 
 /// The progress of a command that runs in steps.

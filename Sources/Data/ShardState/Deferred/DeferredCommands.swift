@@ -35,7 +35,7 @@ package struct DeferredCommands: Sendable {
     private var lockWaiters = LockWaiters()
     private var byteCount: Int = 0
     /// Whether a waiting command may be able to start. While it is false, `beginWaiting` skips its scan.
-    private var mayRelease: Bool = false
+    private var mayStartWaiting: Bool = false
     var outcomes = DeferredOutcomes()
     /// Nil unless a long command arrived recently.
     var longArrivals: LongArrivals?
@@ -47,7 +47,7 @@ package struct DeferredCommands: Sendable {
     package init() {}
 
     package var isIdle: Bool { running.isEmpty && waiting.isEmpty && parts.locks.isEmpty }
-    package var wantsStep: Bool { !running.isEmpty || mayRelease && !waiting.isEmpty }
+    package var wantsStep: Bool { !running.isEmpty || mayStartWaiting && !waiting.isEmpty }
     /// The slots of the commands that run or wait, and of the prepares that have no decision yet.
     package var unfinishedSlots: [UInt64] {
         (running + waiting).map(\.slot) + parts.all.filter { $0.open.state == .prepared }.map(\.open.slot)
@@ -77,7 +77,7 @@ package struct DeferredCommands: Sendable {
     mutating func unlockFlushes(lastID: UInt64) -> Bool {
         var hasUnlocked = false
         for index in running.indices where running[index].unlockFlush(lastID: lastID) { hasUnlocked = true }
-        if hasUnlocked { mayRelease = true }
+        if hasUnlocked { mayStartWaiting = true }
         return hasUnlocked
     }
 
@@ -103,21 +103,21 @@ package struct DeferredCommands: Sendable {
         contains(where: readWriteSet.overlaps) || parts.locks.overlap(readWriteSet)
     }
     func use(_ range: KeyBounds) -> Bool { contains { $0.uses(range) } || parts.locks.use(range) }
-    var useWholeDatabase: Bool { use(KeyBounds(lower: [], upper: [])) }
+    var isWholeDatabaseInUse: Bool { use(KeyBounds(lower: [], upper: [])) }
     package func use(_ key: Key) -> Bool { !isIdle && (contains { $0.uses(key) } || parts.locks.use(key)) }
     package func write(_ key: Key) -> Bool { !isIdle && (contains { $0.writes(key) } || parts.locks.write(key)) }
 
     /// Whether a command on these keys would wait for a cross-shard transaction, directly or behind other commands.
-    package func meetsLocks(_ readWriteSet: ReadWriteSet) -> Bool { parts.locks.overlap(readWriteSet) || lockWaiters.overlap(readWriteSet) }
+    package func isBlockedByLocks(_ readWriteSet: ReadWriteSet) -> Bool { parts.locks.overlap(readWriteSet) || lockWaiters.overlap(readWriteSet) }
 
     package func waitsForLocks(_ id: CommandID) -> Bool { lockWaiters.contains(id) }
 
     /// Whether the previous command of the same connection waits for a transaction. If so, `command` must wait too, whatever its keys.
-    func holdsPredecessor(of command: SessionCommand) -> Bool { lockWaiters.containsPredecessor(of: command) }
+    func isPredecessorBlocked(of command: SessionCommand) -> Bool { lockWaiters.containsPredecessor(of: command) }
 
     /// Whether a waiting command would take effect before `command`, which arrives now and uses `keys`.
     package func hasWaitingCommand(ahead command: SessionCommand, using keys: ReadWriteSet) -> Bool {
-        waitingKeys.overlaps(keys) || holdsPredecessor(of: command)
+        waitingKeys.overlaps(keys) || isPredecessorBlocked(of: command)
     }
 
     /// Whether a transaction that holds the locks `held` must wait before it uses the additional keys `needed`. It overtakes ordered
@@ -127,7 +127,7 @@ package struct DeferredCommands: Sendable {
         guard waitingKeys.overlaps(needed) else { return false }
         var behindHeld = LockWaiters()
         for next in waiting {
-            behindHeld.consider(next, meetsLock: held.overlaps(next.readWriteSet))
+            behindHeld.consider(next, isBlockedByLock: held.overlaps(next.readWriteSet))
             if next.readWriteSet.overlaps(needed), !(next.command.isOrdered && behindHeld.contains(next.command.id)) { return true }
         }
         return false
@@ -138,7 +138,7 @@ package struct DeferredCommands: Sendable {
     func blockers(to keys: some Sequence<Key>, isOrdered: Bool) -> [Key: CommandFailure] {
         var blockers: [Key: CommandFailure] = [:]
         for key in keys where use(key) { blockers[key] = parts.stall(ReadWriteSet([key], isExclusive: true)) ? .undecided : .deferred }
-        guard isOrdered, !blockers.isEmpty, meetsLocks(ReadWriteSet(keys.filter { blockers[$0] == .deferred }, isExclusive: true)) else {
+        guard isOrdered, !blockers.isEmpty, isBlockedByLocks(ReadWriteSet(keys.filter { blockers[$0] == .deferred }, isExclusive: true)) else {
             return blockers
         }
         for key in keys where blockers[key] == nil { blockers[key] = .deferred }
@@ -164,9 +164,9 @@ package struct DeferredCommands: Sendable {
         case .keySet: return true
         // A split may copy any state, since it also follows the later changes.
         case .scan(_, _, _, _, in: nil): return false
-        case .scan(_, _, _, _, let database?), .randomKey(_, let database): return changeKeySet(of: database, wait)
-        case .count: return changeKeySet(of: .first, wait)
-        case .databaseSizes, .keyCounts: return changeKeySet(of: nil, wait)
+        case .scan(_, _, _, _, let database?), .randomKey(_, let database): return mayChangeKeySet(of: database, wait)
+        case .count: return mayChangeKeySet(of: .first, wait)
+        case .databaseSizes, .keyCounts: return mayChangeKeySet(of: nil, wait)
         case .read(let wait as AwaitElements) where wait.isHint: return false
         case .part, .script: return false
         default:
@@ -188,7 +188,7 @@ package struct DeferredCommands: Sendable {
 
     /// Whether a deferred command may change the database's set of keys. Cross-shard transactions are not checked here: the leader makes
     /// such reads wait for those that are prepared when the read arrives (`AllKeysReads`).
-    private func changeKeySet(of database: Database?, _ wait: Wait) -> Bool {
+    private func mayChangeKeySet(of database: Database?, _ wait: Wait) -> Bool {
         guard !running.isEmpty else { return false }
         if wait == .runningWriters { return running.contains { $0.changesKeysBetweenSteps && $0.readWriteSet.writes(in: database) } }
         // Ignore commands that only add to a key that is already growing. Otherwise a bulk load would block such reads until it ends.
@@ -211,19 +211,19 @@ package struct DeferredCommands: Sendable {
     /// Adds a command that may start at the next step, without waiting for another one to finish.
     mutating func add(ready command: DeferredCommand) {
         add(command)
-        mayRelease = true
+        mayStartWaiting = true
     }
 
     private mutating func keep(_ command: DeferredCommand) {
         guard command.progress.lastStep == 0 else { return running.append(command) }
         waiting.append(command)
         waitingKeys.formUnion(command.readWriteSet)
-        findOutIfItWaitsForLocks(command)
+        updateLockWaiters(command)
     }
 
     /// Updates `lockWaiters`. A waiting lock request counts too: its transaction will get the keys before the commands behind it.
-    private mutating func findOutIfItWaitsForLocks(_ command: DeferredCommand) {
-        lockWaiters.consider(command, meetsLock: command.requestsLocks || parts.locks.overlap(command.readWriteSet))
+    private mutating func updateLockWaiters(_ command: DeferredCommand) {
+        lockWaiters.consider(command, isBlockedByLock: command.requestsLocks || parts.locks.overlap(command.readWriteSet))
     }
 
     /// Empties the queue, so that the caller can `keep` the commands that are still waiting.
@@ -242,7 +242,7 @@ package struct DeferredCommands: Sendable {
 
     private mutating func findLockWaiters() {
         lockWaiters = LockWaiters()
-        for command in waiting { findOutIfItWaitsForLocks(command) }
+        for command in waiting { updateLockWaiters(command) }
     }
 
     /// Runs a step of the running command whose last step is the oldest. `turn` returns whether the command finished.
@@ -253,23 +253,23 @@ package struct DeferredCommands: Sendable {
         guard var command = next.map({ running.remove(at: $0) }) else { return }
         guard try turn(&command) else { return running.append(command) }
         byteCount -= command.command.byteCount
-        mayRelease = true
+        mayStartWaiting = true
     }
 
     /// Starts, in order, the waiting commands that overlap no earlier one. `turn` returns whether the command finished, or nil if the
     /// step's budget is used up. It also gets the commands that a stalled transaction blocks, so that it can refuse them. A shared entry
     /// gets a turn, with its `blockers`, as soon as any of its writes can finish.
     mutating func beginWaiting(_ turn: (inout DeferredCommand, inout TransactionParts, [Key: CommandFailure]) throws -> Bool?) rethrows {
-        guard exchange(&mayRelease, with: false) else { return }
+        guard exchange(&mayStartWaiting, with: false) else { return }
         var needsAnotherStep = false
-        defer { mayRelease = mayRelease || needsAnotherStep }
+        defer { mayStartWaiting = mayStartWaiting || needsAnotherStep }
         for var command in takeWaiting() {
-            if !mayRelease, isReady(command) || isStalled(command) {
+            if !mayStartWaiting, isReady(command) || isStalled(command) {
                 let isOrdered = command.command.isOrdered
                 let blockers = command.sharedWrites == nil ? [:] : blockers(to: command.readWriteSet.writes, isOrdered: isOrdered)
                 let isFinished = try turn(&command, &parts, blockers)
                 if command.sharedWrites != nil, isReady(command) { needsAnotherStep = true }
-                mayRelease = isFinished == nil
+                mayStartWaiting = isFinished == nil
                 if isFinished == true {
                     byteCount -= command.command.byteCount
                     continue
@@ -280,15 +280,15 @@ package struct DeferredCommands: Sendable {
     }
 
     func isReady(_ command: DeferredCommand) -> Bool {
-        guard !holdsPredecessor(of: command.command) else { return false }
+        guard !isPredecessorBlocked(of: command.command) else { return false }
         guard command.sharedWrites != nil else { return !overlap(command.readWriteSet) }
-        return !(command.command.isOrdered && meetsLocks(command.readWriteSet)) && !command.readWriteSet.writes.allSatisfy(use)
+        return !(command.command.isOrdered && isBlockedByLocks(command.readWriteSet)) && !command.readWriteSet.writes.allSatisfy(use)
     }
 
     /// Whether a stalled transaction blocks the command, so that it must be refused. That waits until its predecessor has finished: the
     /// next command names only this one as its predecessor, and would overtake both.
     private func isStalled(_ command: DeferredCommand) -> Bool {
-        command.command.session != .none && parts.stall(command.readWriteSet) && !holdsPredecessor(of: command.command)
+        command.command.session != .none && parts.stall(command.readWriteSet) && !isPredecessorBlocked(of: command.command)
     }
 
     /// Removes and returns the waiting lock and prepare requests that use a key in `range`. Does nothing while a long command runs in the
@@ -302,7 +302,7 @@ package struct DeferredCommands: Sendable {
                 continue
             }
             byteCount -= command.command.byteCount
-            mayRelease = true
+            mayStartWaiting = true
             taken.append(command)
         }
         return taken
@@ -323,7 +323,7 @@ package struct DeferredCommands: Sendable {
         for var command in takeWaiting() {
             let makesProgress = command.command.isOrdered && !formerLockWaiters.contains(command.command.id)
             if makesProgress { behindRunning.formUnion(command.readWriteSet) }
-            guard !makesProgress, !holdsPredecessor(of: command.command) else {
+            guard !makesProgress, !isPredecessorBlocked(of: command.command) else {
                 keep(command)
                 continue
             }
@@ -331,13 +331,13 @@ package struct DeferredCommands: Sendable {
             if command.sharedWrites != nil {
                 blocked = ReadWriteSet(blocked.writes.filter(behindRunning.uses), isExclusive: true)
                 if ids.contains(command.command.id) { command.cancelWrites(keeping: blocked.writes) }
-                mayRelease = true
+                mayStartWaiting = true
             }
             if behindRunning.overlaps(blocked) {
                 behindRunning.formUnion(blocked)
             } else if ids.contains(command.command.id), command.command.session != .none {
                 byteCount -= command.command.byteCount
-                mayRelease = true
+                mayStartWaiting = true
                 cancelled.append(command)
                 continue
             }
@@ -350,7 +350,7 @@ package struct DeferredCommands: Sendable {
     /// did.
     mutating func unlocked(at time: UInt64) {
         for index in waiting.indices { waiting[index].progress.time = time }
-        mayRelease = true
+        mayStartWaiting = true
     }
 
     /// Returns each command's encoded outcome: `deferred` if it has not finished, or nil if the shard does not know the command.
@@ -410,7 +410,7 @@ package struct DeferredCommands: Sendable {
             }
         }
         outcomes.add(kept)
-        mayRelease = true
+        mayStartWaiting = true
     }
 
     /// Returns a copy with these transaction parts, which the table stores separately from the records.

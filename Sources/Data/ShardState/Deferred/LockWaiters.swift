@@ -15,9 +15,9 @@ struct LockWaiters: Sendable {
 
     func overlap(_ other: ReadWriteSet) -> Bool { !ids.isEmpty && readWriteSet.overlaps(other) }
 
-    /// Adds `next` if a lock blocks it directly (`meetsLock`), or if it waits behind a command that was added. Call it in queue order.
-    mutating func consider(_ next: DeferredCommand, meetsLock: Bool) {
-        guard meetsLock || containsPredecessor(of: next.command) || overlap(next.readWriteSet) else { return }
+    /// Adds `next` if a lock blocks it directly (`isBlockedByLock`), or if it waits behind a command that was added. Call it in queue order.
+    mutating func consider(_ next: DeferredCommand, isBlockedByLock: Bool) {
+        guard isBlockedByLock || containsPredecessor(of: next.command) || overlap(next.readWriteSet) else { return }
         ids.insert(next.command.id)
         readWriteSet.formUnion(next.readWriteSet)
     }

@@ -104,7 +104,7 @@ package struct ReadWriteSet: Hashable, Sendable {
     /// The explicitly named keys, in no particular order.
     package var keys: [Key] { Array(reads.union(writes)) }
 
-    var namesAllKeys: Bool { wholeDatabases == Databases() }
+    var hasOnlyNamedKeys: Bool { wholeDatabases == Databases() }
 
     /// The locks, sorted by key. A nil key is a lock on whole databases.
     package var locks: [(key: Key?, isExclusive: Bool)] {
@@ -146,7 +146,7 @@ package struct ReadWriteSet: Hashable, Sendable {
     }
 
     /// Whether it may change more than one key.
-    var writesSeveral: Bool { writes.count > 1 || wholeDatabases.written | flushedDatabases != 0 }
+    var writesSeveralKeys: Bool { writes.count > 1 || wholeDatabases.written | flushedDatabases != 0 }
 }
 
 /// The byte form: the sorted list of read keys; the sorted list of written keys; the bits of the whole databases that are read, u32, and of

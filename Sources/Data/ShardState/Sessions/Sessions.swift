@@ -62,7 +62,7 @@ package struct Sessions: Sendable {
         if case .openSession(let timeToLive) = command.mutation {
             return .settled(open(command, timeToLive: timeToLive, stamp: stamp))
         }
-        guard let index = self.index(of: command.session), takesCommands(index, at: stamp) else {
+        guard let index = self.index(of: command.session), acceptsCommands(index, at: stamp) else {
             return .settled(.failed(.noSession))
         }
         entries[index].isChanged = true
@@ -113,7 +113,7 @@ package struct Sessions: Sendable {
     private mutating func open(_ command: SessionCommand, timeToLive: UInt64, stamp: UInt64) -> Outcome {
         if let index = self.index(of: command.session) {
             // Never reopen an expired or closed session: it may have forgotten which commands it applied.
-            guard takesCommands(index, at: stamp) else { return .failed(.noSession) }
+            guard acceptsCommands(index, at: stamp) else { return .failed(.noSession) }
             entries[index].isChanged = true
             entries[index].session.renew(at: stamp, answeredBelow: command.answeredBelow)
             return .done
@@ -122,7 +122,7 @@ package struct Sessions: Sendable {
         guard entries.count < Self.rememberedSessionsMax else { return .failed(.sessionFull) }
         if entries.count(where: { !$0.session.isClosed }) >= Self.sessionsMax {
             guard command.mayCloseAnotherSession else { return .failed(.sessionFull) }
-            closeSessionOfFormerProcess()
+            evictSession()
         }
         let session = Session(id: command.session, timeToLive: timeToLive, stamp: stamp, answeredBelow: command.answeredBelow)
         entries.insert(Entry(session: session, isChanged: true), at: firstIndex(notBelow: session.id))
@@ -130,14 +130,14 @@ package struct Sessions: Sendable {
         return .done
     }
 
-    private func takesCommands(_ index: Int, at stamp: UInt64) -> Bool {
+    private func acceptsCommands(_ index: Int, at stamp: UInt64) -> Bool {
         !entries[index].session.isClosed && !entries[index].session.isExpired(at: stamp)
     }
 
     /// Closes the least recently used session of the node that has the most. The log does not say which processes still run, but this
     /// session probably belongs to a dead one: the node has more sessions than one process opens, and a dead process last used its sessions
     /// before the current one started. A wrong guess is safe: the node recovers as after an expiry.
-    private mutating func closeSessionOfFormerProcess() {
+    private mutating func evictSession() {
         let open = entries.indices.filter { !entries[$0].session.isClosed }
         var countByNode: [UInt16: Int] = [:]
         for index in open { countByNode[entries[index].session.id.node, default: 0] += 1 }

@@ -40,7 +40,7 @@ struct SharedRun {
             guard case .failed(.deferred) = progress.outcomes[index] else { continue }
             let key = write.firstKey
             if !servesAll, !interpreter.transfers.serves(key) { blockers[key] = .keysElsewhere }
-            if blockers[key] == nil, try !leaveFewDueFields(for: write, in: &rows, report: report) { blockers[key] = .deferred }
+            if blockers[key] == nil, try !drainDueFields(for: write, in: &rows, report: report) { blockers[key] = .deferred }
             if blockers[key] == nil, write.hasTTL, try !chargeRewrite(by: write, in: rows) { blockers[key] = .deferred }
             if let blocker = blockers[key] {
                 progress.outcomes[index] = .failed(blocker)
@@ -69,14 +69,14 @@ struct SharedRun {
     }
 
     /// Removes expired fields of the hash that the write changes, until few are left. Returns false if that needs another turn.
-    private mutating func leaveFewDueFields<Base: Rows>(
+    private mutating func drainDueFields<Base: Rows>(
         for write: AnyWrite, in rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Bool {
-        guard let hash = write.operation.changedHash, try rows.hasDueFields(of: hash, moreThan: Self.dueFieldsMax) else { return true }
+        guard let hash = write.operation.changedHashKey, try rows.hasDueFields(of: hash, moreThan: Self.dueFieldsMax) else { return true }
         guard workLeft > 0 else { return false }
         var step = WriteProgress(workLeft: workLeft)
         defer { workLeft = step.workLeft }
-        if try rows.leaveFewDueFields(of: hash, &step, slot: slot) { return true }
+        if try rows.drainDueFields(of: hash, &step, slot: slot) { return true }
         try report(.wrote(.removeExpired(keys: [hash]), slot: slot, isLast: true), &rows)
         return false
     }

@@ -92,7 +92,7 @@ package struct KeyTransfers: Hashable, Sendable {
 
     /// Whether `size` is reliable. False during a handover, when the receiver may count the keys already. Also false while a merge that
     /// began below feature level 8 may have uncounted rows of an earlier attempt.
-    var knowsSizes: Bool {
+    var hasReliableCounts: Bool {
         all.allSatisfy { transfer in
             guard transfer.link.isMergeFrom, !transfer.hasArrived else { return transfer.stage != .handingOver }
             return transfer.copy.isComplete || transfer.stage == .copying && transfer.copy.sizes.contains { $0 > 0 }
@@ -101,7 +101,7 @@ package struct KeyTransfers: Hashable, Sendable {
 
     func serves(_ command: Command, rules: EntryRules) -> Bool {
         if case .mutation(let mutation) = command, mutation.isFlush, !allowsFlush { return false }
-        if command.countsKeys, rules >= .eighth, !knowsSizes { return false }
+        if command.countsKeys, rules >= .eighth, !hasReliableCounts { return false }
         return switch command.keys {
         case .none: true
         case .one(let key): serves(key)
@@ -118,15 +118,15 @@ package struct KeyTransfers: Hashable, Sendable {
     package var isMovingKeys: Bool { all.contains { !$0.isFirstRange && ($0.stage == .copying || $0.stage == .handingOver) } }
 
     /// Whether a merge is copying rows to this shard.
-    var isMerging: Bool { all.contains(where: Self.isMergedCopy) }
+    var isMerging: Bool { all.contains(where: Self.isIncomingMergeCopy) }
 
     /// Cancels the incoming merges that are still copying. A flush deletes their rows with the shard's own, so those attempts must not
     /// complete.
-    mutating func callOffMergedCopies() {
-        for transfer in all where Self.isMergedCopy(transfer) { self[transfer.link]?.stage = .calledOff }
+    mutating func cancelIncomingMergeCopies() {
+        for transfer in all where Self.isIncomingMergeCopy(transfer) { self[transfer.link]?.stage = .calledOff }
     }
 
-    private static func isMergedCopy(_ transfer: KeyTransfer) -> Bool { transfer.link.isMergeFrom && transfer.stage == .copying }
+    private static func isIncomingMergeCopy(_ transfer: KeyTransfer) -> Bool { transfer.link.isMergeFrom && transfer.stage == .copying }
 
     /// The version of a key for `WATCH`. It adds the slots of the key's previous shard, so that no two changes get the same version
     /// although each shard numbers its own slots. A transferred row stores its version from the source shard, negated.

@@ -16,7 +16,7 @@ struct LockCounts: Sendable {
         guard readWriteSet != ReadWriteSet() else { return }
         invariant(readWriteSets[id] == nil, "a transaction has one set of locks")
         readWriteSets[id] = readWriteSet
-        if !readWriteSet.namesAllKeys { wide.insert(id) }
+        if !readWriteSet.hasOnlyNamedKeys { wide.insert(id) }
         count(readWriteSet, by: 1)
     }
 
@@ -41,7 +41,7 @@ struct LockCounts: Sendable {
 
     func overlap(_ readWriteSet: ReadWriteSet) -> Bool {
         guard !isEmpty else { return false }
-        guard readWriteSet.namesAllKeys else { return readWriteSets.values.contains(where: readWriteSet.overlaps) }
+        guard readWriteSet.hasOnlyNamedKeys else { return readWriteSets.values.contains(where: readWriteSet.overlaps) }
         return readWriteSet.writes.contains(where: use) || readWriteSet.reads.contains(where: write)
     }
 

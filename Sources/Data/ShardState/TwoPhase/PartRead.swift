@@ -45,7 +45,7 @@ package struct PartRead: Hashable, Sendable {
     func answer(from rows: some ReadableRows, at time: UInt64, _ interpreter: Interpreter) throws -> Outcome {
         let transfers = interpreter.transfers
         guard transfers.serves(ranges), transfers.servesAll || keys.allSatisfy(transfers.serves) else { return .failed(.keysElsewhere) }
-        if transaction.commands.contains(where: \.countsKeys), !transfers.knowsSizes { return .failed(.keysElsewhere) }
+        if transaction.commands.contains(where: \.countsKeys), !transfers.hasReliableCounts { return .failed(.keysElsewhere) }
         let own = try interpreter.answer(.transaction(transaction), from: rows, at: time)
         guard case .transaction(let outcomes?) = own else { return own }
         let now = max(time, rows.time)
@@ -68,7 +68,7 @@ package struct PartRead: Hashable, Sendable {
     private func stamps(in rows: some ReadableRows, at time: UInt64) throws -> [Int64?] {
         let states = try keys.map(rows.state)
         let absent = zip(keys, states).filter { $0.1 == nil }.map(\.0)
-        let wasAnyMade = !absent.isEmpty && since.map { rows.mayHaveMade(absent, after: $0.largestID) } ?? false
+        let wasAnyMade = !absent.isEmpty && since.map { rows.mayHaveCreated(absent, after: $0.largestID) } ?? false
         return try zip(keys, states).map { key, state in
             guard let state else { return wasAnyMade ? nil : 0 }
             let version = Checksum.combine(state.modifiedSlot, state.expiresAt ?? 0)

@@ -58,14 +58,14 @@ final class PageChecker {
     }
 
     func writeFile(_ bytes: UnsafeRawBufferPointer, at offset: Int, _ write: () -> Int32) -> Int32 {
-        guard bytes.count == Self.pageBytes else { return SQLiteError.unforeseenCall }
+        guard bytes.count == Self.pageBytes else { return SQLiteError.unsupportedCall }
         let page = offset / Self.pageBytes + 1
         guard isLogOpen else {
             let (code, checksum) = (write(), PageChecksum.of(bytes, page: page))
             if code == SQLITE_OK { checksums.map.withLock { $0.recordWrite(of: page, checksum: checksum) } }
             return code
         }
-        guard let index = lastReadFrame.take() else { return SQLiteError.unforeseenCall }
+        guard let index = lastReadFrame.take() else { return SQLiteError.unsupportedCall }
         guard checksums.map.withLock({ $0.frame(index)?.page }) == UInt32(page) else {
             return refuse("its -shm names the wrong frame for page \(page)")
         }
@@ -92,7 +92,7 @@ final class PageChecker {
         let (index, start) = LogLayout.position(at: offset)
         // SQLite reads a frame's header only to compute its own checksum, so this read is not checked.
         guard start >= LogLayout.frameHeaderBytes else { return read(bytes, offset) }
-        guard start + bytes.count <= LogLayout.frameBytes else { return SQLiteError.unforeseenCall }
+        guard start + bytes.count <= LogLayout.frameBytes else { return SQLiteError.unsupportedCall }
         if bytes.count == Self.pageBytes { return readPage(ofFrame: index, into: bytes, read) }
         return readPart(from: start - LogLayout.frameHeaderBytes, into: bytes) { readPage(ofFrame: index, into: $0, read) }
     }

@@ -36,7 +36,7 @@ package final class PageChecksums: Sendable {
         return (0..<chunk.count / pageBytes).allSatisfy { index in
             let page = Int(offset) / pageBytes + index + 1
             let checksum = chunk[index * pageBytes..<(index + 1) * pageBytes].withUnsafeBytes { PageChecksum.of($0, page: page) }
-            if map.withLock({ $0.recordRead(of: page, checksum: checksum) || !$0.isAtRest(page) }) { return true }
+            if map.withLock({ $0.recordRead(of: page, checksum: checksum) || !$0.isPageStable(page) }) { return true }
             recordMismatch(ofPage: page)
             return false
         }

@@ -59,7 +59,7 @@ package struct PageMap: Sendable {
     }
 
     /// Whether no checkpoint, of this process or another, can be changing the page.
-    func isAtRest(_ page: Int) -> Bool {
+    func isPageStable(_ page: Int) -> Bool {
         page <= min(pageCount, stored.count) && !frames[settledCount...].contains { $0.version.page == page }
     }
 

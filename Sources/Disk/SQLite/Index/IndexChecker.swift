@@ -153,7 +153,7 @@ final class IndexChecker {
     func willWriteLog(_ content: FrameAssembler.Content, _ bytes: UnsafeRawBufferPointer) -> Int32 {
         hasWritten = true
         switch content {
-        case .logHeader: return LogLayout.salt(inHeader: bytes).map(willRestartLog) ?? SQLiteError.unforeseenCall
+        case .logHeader: return LogLayout.salt(inHeader: bytes).map(willRestartLog) ?? SQLiteError.unsupportedCall
         case .frame(let frame): return willWrite(frame, LogLayout.FrameHeader(bytes))
         case .page(let frame): return willWrite(frame, nil)
         case .fragment: return SQLITE_OK

@@ -13,7 +13,7 @@ extension ReplicaDirectory {
         try environment.fileSystem.makeDirectory(path)
         FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment).releaseReserveIfTooFullToOpen()
         do throws(StorageError) { return try judge(environment).decide() } catch {
-            guard error.isForeseen, try tryDeleteUnadoptedTables(environment) else { throw error }
+            guard error.wasDetectedInAdvance, try tryDeleteUnadoptedTables(environment) else { throw error }
         }
         return try judge(environment).decide()
     }
@@ -36,7 +36,7 @@ extension ReplicaDirectory {
                 return try openFiles(verdict, executors, handlers, nodeNames: nodeNames, environment, hashEvery: hashEvery, random: random)
             } catch {
                 // The opening reads pages that the verdict did not need.
-                guard error.isOfLedgerPages, case .open = verdict.ledger else { throw error }
+                guard error.isLedgerPageDamage, case .open = verdict.ledger else { throw error }
                 return try carryOut(judge(environment).decide(ledgerDamage: error))
             }
         }
@@ -46,7 +46,7 @@ extension ReplicaDirectory {
         } catch {
             // A quota does not show in the free space.
             let space = FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)
-            guard error.kind == .full, !error.isForeseen, space.releaseReserve() else { throw error }
+            guard error.kind == .full, !error.wasDetectedInAdvance, space.releaseReserve() else { throw error }
         }
         return try carryOut(decideStart(environment))
     }

@@ -36,7 +36,7 @@ struct TableRecovery: Sendable {
                     try SuspectMarker(ofTable: path, environment.fileSystem).create(mismatch)
                     verdict = try builder.decideAgain(ledger)
                 } else {
-                    guard error.kind == .damaged, !error.isOfLedgerPages, !exchange(&hasMetDamage, with: true) else { throw error }
+                    guard error.kind == .damaged, !error.isLedgerPageDamage, !exchange(&hasMetDamage, with: true) else { throw error }
                     verdict = try builder.decideAgain(ledger, damage: error.description)
                 }
             }

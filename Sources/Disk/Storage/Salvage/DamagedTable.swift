@@ -91,7 +91,7 @@ package struct DamagedTable {
         try insert.run()
         let machineHash = record.isNull(stateRowColumnNames.count) ? nil : record.integer(stateRowColumnNames.count)
         do throws(StorageError) { return try TableState.readUnchecked(connection).map { ($0.state, $0.isIntact, machineHash) } } catch {
-            guard error.isOfContents else { throw error }
+            guard error.isAboutContents else { throw error }
             return nil
         }
     }

@@ -24,7 +24,7 @@ extension TableStore {
             try table.resizeCaches(byteCount: share.bytesPerCache, isIdle: !goesOn)
             return goesOn
         }
-        if before - share.bytesPerCache >= Self.heapTrimThresholdBytes { FreeMemory.giveBackSoon() }
+        if before - share.bytesPerCache >= Self.heapTrimThresholdBytes { FreeMemory.scheduleTrim() }
         guard goesOn == true else { return }
         executor.enqueue(after: TableCacheShare.renewalInterval) { [weak self] in self?.rebalanceCacheMemory(share) }
         if let scan = table.perform({ (table) throws(StorageError) in table.claimHintScan() }), let scan { continueScan(scan) }

@@ -61,7 +61,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         ) { state in
             executor.enqueue {
                 _ = guarded.perform { (table) throws(StorageError) in table.closeFileReader(at: state) }
-                FreeMemory.giveBackSoon()
+                FreeMemory.scheduleTrim()
             }
         }
         // Apply the entries that startup has left queued, and write the replayed changes, even if no further work arrives.

@@ -123,7 +123,7 @@ struct LedgerSource: Sendable {
                 return LedgerPosition(bootCount: bootCount, acceptor, newestSlot: newest)
             }
         } catch {
-            guard error.isOfContents else { throw error }
+            guard error.isAboutContents else { throw error }
             return nil
         }
     }

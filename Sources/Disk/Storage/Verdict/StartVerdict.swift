@@ -53,7 +53,7 @@ struct StartJudge {
                 try source.requireIntactWAL()
                 return try judge(source.pages(), .open, source)
             } catch {
-                guard error.isOfLedgerPages else { throw error }
+                guard error.isLedgerPageDamage else { throw error }
                 damage = error
             }
         }

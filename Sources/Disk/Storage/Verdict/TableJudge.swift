@@ -123,7 +123,7 @@ struct TableJudge {
             return state.owner.cluster == expected.owner.cluster && state.owner.shard == expected.owner.shard
                 && state.appliedUpTo == offer.slot
         } catch {
-            guard error.isOfContents else { throw error }
+            guard error.isAboutContents else { throw error }
             return false
         }
     }

@@ -90,7 +90,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     package func channelActive(context: ChannelHandlerContext) {
-        gateway.loop.takePosted()
+        gateway.loop.runPostedWork()
         if let client = gateway.admitClient(self, context.channel) {
             interpreter = CommandInterpreter(gateway: gateway, client: client)
             replies.client = client
@@ -138,7 +138,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        gateway.loop.takePosted()
+        gateway.loop.runPostedWork()
         var bytes = unwrapInboundIn(data)
         gateway.counters.inputBytes += UInt64(bytes.readableBytes)
         guard !flowControl.hasStoppedTakingRequests else { return noteIgnoredInput() }

@@ -80,7 +80,7 @@ struct TransactionBuilder {
             try checkEveryKeyBelongsToAShard(command.keys.all)
             client.transaction?.append(copy, keys: command.keys.all)
             client.transaction?.parsedCommandByteCount += command.byteCount
-            if command.awaitsFourthLevel { client.transaction?.needsFeatureLevel4 = true }
+            if command.mustWaitForLevel4 { client.transaction?.needsFeatureLevel4 = true }
             if case .mutation = command { client.transaction?.hasWrites = true }
         } else {
             client.transaction?.append(copy, keys: [])

@@ -19,7 +19,7 @@ struct AccessFindings {
             return findings + (AccessFiles.monitoringProblem(of: cluster).map { [CheckFinding.problem(.configuration($0))] } ?? [])
         }
         do throws(ConfigurationProblem) {
-            try AccessFiles.refuseSwitchWord(settings.folder, of: "tls", naming: "folder of the certificates", in: configurationPath)
+            try AccessFiles.refuseBooleanAsPath(settings.folder, of: "tls", naming: "folder of the certificates", in: configurationPath)
         } catch { return findings + [.problem(.configuration("\(error)"))] }
         let folder = AccessFiles.path(settings.folder, besides: configurationPath)
         let present: [NodeDescription] = cluster.nodes.filter {
@@ -35,7 +35,7 @@ struct AccessFindings {
         var findings: [CheckFinding] = []
         if case .file(let name)? = cluster.users {
             let path = AccessFiles.path(name, besides: configurationPath)
-            guard FileManager.default.isReadableFile(atPath: path) || ClusterFile.isSwitchWord(name) else {
+            guard FileManager.default.isReadableFile(atPath: path) || ClusterFile.isBooleanWord(name) else {
                 return [.note("\(path) can't be read here: no node starts without it")]
             }
             findings = [.intact("the users of \(path) can be read")]

@@ -77,7 +77,7 @@ package struct StartCheck {
         if effective.locksEverybodyOut { return .note("\(encryption), and \(AccessFiles.lockOutText)") }
         guard effective.isOpen else { return .intact("\(encryption), and clients need a user") }
         return cluster.needsClientCertificates
-            ? .intact("\(encryption), and clients need a certificate") : .note("\(encryption), and \(AccessFiles.openText(node))")
+            ? .intact("\(encryption), and clients need a certificate") : .note("\(encryption), and \(AccessFiles.openAccessWarning(node))")
     }
 
     private static func refuseOpenAccess(to cluster: ClusterDescription, files: Users, users: Users) throws(ExitFailure) {

@@ -34,12 +34,12 @@ struct DirectoryClaim: Sendable {
     /// Returns once the map records this directory, or the task is cancelled.
     func claimWhenSafe() async {
         // Check this once, up front: the first attempt gives the directory an ID.
-        let hasPast = !FileLookup.mayExist(Self.path(in: directory))
+        let predatesDirectoryID = !FileLookup.mayExist(Self.path(in: directory))
         var delay = Self.retryMilliseconds.lowerBound
         var reportedFailure: String? = nil
         while true {
             do throws(ExitFailure) {
-                if try await tryClaim(hasPast: hasPast) { return await runtime.mapIsKnown(isDirectoryClaimed: true) }
+                if try await tryClaim(predatesDirectoryID: predatesDirectoryID) { return await runtime.mapIsKnown(isDirectoryClaimed: true) }
             } catch {
                 // It is normal for the map to have no leader yet, and the status already reports that.
                 let isNews = !error.isUnavailable && error.description != reportedFailure
@@ -58,16 +58,16 @@ struct DirectoryClaim: Sendable {
         await runtime.mapIsKnown(isDirectoryClaimed: true)
     }
 
-    private func tryClaim(hasPast: Bool) async throws(ExitFailure) -> Bool {
+    private func tryClaim(predatesDirectoryID: Bool) async throws(ExitFailure) -> Bool {
         let table = MapTable(runtime)
         // The other nodes also had directories before, and may come back without them.
-        for other in cluster.nodes where hasPast && other.id != node.id { _ = try await table.claimDirectory(Self.unknownID, of: other.id) }
+        for other in cluster.nodes where predatesDirectoryID && other.id != node.id { _ = try await table.claimDirectory(Self.unknownID, of: other.id) }
         let own = try Self.ownID(in: directory)
         let recorded = try await table.directory(of: node.id)
         if recorded == own { return true }
         guard let status = try? await runtime.report().get().status else { return false }
         let waiting = shardsWithoutKeys(in: status, of: await presentCluster())
-        if hasPast || waiting.isEmpty {
+        if predatesDirectoryID || waiting.isEmpty {
             try await table.setDirectory(own, of: node.id)
             return true
         }

@@ -21,8 +21,8 @@ struct LeftoverReplicas {
         candidates.subtract(Self.groups(of: configuration))
         let cluster = configuration.cluster
         // During a change, `decree apply` decides when a group can do without a replica.
-        let takesSpares = cluster.settings.replacement == .automatic && configuration.copy?.map.change == nil
-        return takesSpares ? candidates : candidates.intersection(cluster.removedShards.map(\.id))
+        let removesUnassigned = cluster.settings.replacement == .automatic && configuration.copy?.map.change == nil
+        return removesUnassigned ? candidates : candidates.intersection(cluster.removedShards.map(\.id))
     }
 
     mutating func removed(_ shard: ShardID) { candidates.remove(shard) }

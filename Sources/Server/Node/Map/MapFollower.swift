@@ -53,7 +53,7 @@ actor MapFollower {
 
     /// Handles events until the request queue is finished. The event loops must keep running until then.
     func run() async {
-        forgetAppliedEdits()
+        rebaseAppliedEdits()
         await show()
         for await event in parts.requests.events {
             let isOver = parts.requests.isFinished || isEnding
@@ -93,14 +93,14 @@ actor MapFollower {
             try keep(copy)
         case .ignore: break
         }
-        let lack = await letEmptyShardsBegin(after: map)
+        let lack = await allowEmptyShardsToStart(after: map)
         if let lack, lack != failure { parts.log.error("\(lack)") }
         if map.epoch == epoch { failure = lack }
         await users.shardsAreKnown()
     }
 
     /// Lets empty shards start, provided that this node knows of every split and merge. Otherwise returns a message about the missing one.
-    private func letEmptyShardsBegin(after map: ClusterMap) async -> String? {
+    private func allowEmptyShardsToStart(after map: ClusterMap) async -> String? {
         guard !knowsMap else { return nil }
         if let lack = configuration.missingMove(of: map) { return lack }
         guard await runtime.newestMapEpochOfPeers() <= max(epoch, map.epoch) else { return nil }
@@ -223,7 +223,7 @@ actor MapFollower {
             let text = "it can't take up epoch \(map.epoch) of the map: \(error)"
             if text != failure { parts.log.error("\(text)") }
             failure = text
-            _ = await letEmptyShardsBegin(after: map)
+            _ = await allowEmptyShardsToStart(after: map)
             if !routesToRemovedShard(of: map) { await users.shardsAreKnown() }
         }
     }
@@ -244,7 +244,7 @@ actor MapFollower {
     }
 
     /// Moves the file's edits that the map has adopted into the baseline. Otherwise reverting one in the file would go unnoticed.
-    private func forgetAppliedEdits() {
+    private func rebaseAppliedEdits() {
         guard var copy = configuration.copy, copy.map.epoch > ClusterMap.firstEpoch else { return }
         parts.log.notice("runs with epoch \(epoch) of the map\(edits.map { "; \($0)" } ?? "")")
         copy.file = copy.file.taking(commonOf: configuration.file.rows, copy.map.rows)

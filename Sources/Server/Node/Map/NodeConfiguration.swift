@@ -25,12 +25,12 @@ struct NodeConfiguration: Sendable {
         }
         node = try ClusterFile.node(named: nodeName, in: cluster, of: path)
         try checkRemovals(in: cluster)
-        try checkMergesAreKept()
+        try checkEditsFitMap()
     }
 
     /// Throws if the file's edits conflict with the map's shards. A shard that an outdated file brings back would start empty, and serve
     /// keys that live elsewhere. Nodes also do not compare the ranges of shards that were added later.
-    private func checkMergesAreKept() throws(ExitFailure) {
+    private func checkEditsFitMap() throws(ExitFailure) {
         guard let map = copy?.map, map.epoch > ClusterMap.firstEpoch, rows != map.rows,
             let agreed = try? map.rows.cluster(source: "the map"),
             agreed.history.hasMerges || !agreed.removedShards.isEmpty || (agreed.shards + cluster.shards).contains(where: \.isAdded),
@@ -56,7 +56,7 @@ struct NodeConfiguration: Sendable {
         guard rows != map.rows, let agreed = try? map.rows.cluster(source: "the map") else { return nil }
         let own = Dictionary((cluster.shards + cluster.removedShards).map { ($0.id, $0) }) { $1 }
         let missing = (agreed.shards + agreed.removedShards).first { shard in
-            guard let line = own[shard.id] else { return !shard.isCalledOff && (shard.source != nil || shard.target != nil) }
+            guard let line = own[shard.id] else { return !shard.isSplitCancelled && (shard.source != nil || shard.target != nil) }
             return shard.target != nil && (line.target == nil || shard.isRemoved && !line.isRemoved)
         }
         return missing.map {

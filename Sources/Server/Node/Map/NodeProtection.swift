@@ -66,6 +66,6 @@ struct NodeProtection {
     }
 
     private func record(_ kind: Protections.Kind, _ isInForce: Bool) {
-        do { try records.record(kind, isInForce: isInForce) } catch { log.error("\(Protections.unrecordedText): \(error)") }
+        do { try records.record(kind, isInForce: isInForce) } catch { log.error("\(Protections.recordFailureText): \(error)") }
     }
 }

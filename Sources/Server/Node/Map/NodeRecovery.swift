@@ -16,8 +16,8 @@ package struct NodeRecovery {
     /// The name prefix of the directory that keeps the files from before a recovery.
     static let formerPrefix: String = "before-recovery."
     /// How far a recovery advances the epoch. The lost nodes may have seen later epochs, and would ignore their removal in an earlier one.
-    static let epochsSkipped: Int = 1000
-    private static let (unfinished, decided): (String, String) = ("recovery.part", ReplicaPaths.decidedRecovery)
+    static let recoveryEpochIncrement: Int = 1000
+    private static let (unfinished, decided): (String, String) = ("recovery.part", ReplicaPaths.readyRecoveryFolder)
 
     init(configurationPath: String, nodeName: String, directory: String) throws(ExitFailure) {
         configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
@@ -35,7 +35,7 @@ package struct NodeRecovery {
         let lines = try restore(directory, try ParsedFile(text: rows.text), configuration.node.name, "\(work)/new")
         try Self.make("\(work)/new/\(map)")
         try Self.make("\(work)/former")
-        let epoch = max(configuration.copy?.map.epoch ?? 0, ClusterMap.firstEpoch) + Self.epochsSkipped
+        let epoch = max(configuration.copy?.map.epoch ?? 0, ClusterMap.firstEpoch) + Self.recoveryEpochIncrement
         // The node's own file stays as it is, and names the nodes with which the cluster can grow again.
         try MapCopy(map: ClusterMap(epoch: epoch, rows: rows), file: configuration.file.rows, isRecovered: true).write("\(work)/new")
         try Self.sync("\(work)/new/\(map)")

@@ -216,7 +216,7 @@ actor NodeUsers {
         protection.awaitsRestart = needsClientCertificates && !isLockedOut
         self.files = files
         protection.use(isProtected: !files.isOpen || passwordGuard.cluster.needsClientCertificates)
-        do { try protections.record(files: files) } catch { log.error("\(Protections.unrecordedText): \(error)") }
+        do { try protections.record(files: files) } catch { log.error("\(Protections.recordFailureText): \(error)") }
         await useCurrent()
         log.notice("the users have been read again")
         if changes.applied(to: files).locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }

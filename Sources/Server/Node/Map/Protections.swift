@@ -18,7 +18,7 @@ struct Protections: Sendable {
         case clusterProtection = "cluster-is-protected"
     }
 
-    static let unrecordedText = "a later start would not notice if the node's files lost their users or tls"
+    static let recordFailureText = "a later start would not notice if the node's files lost their users or tls"
 
     let directory: String
 

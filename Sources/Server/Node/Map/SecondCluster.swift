@@ -31,14 +31,14 @@ struct SecondCluster {
             guard caller.cluster != 0, caller.ownCluster != 0, configuration.copy?.map.epoch ?? 0 <= ClusterMap.firstEpoch else {
                 return nil
             }
-            guard Self.hasFirstMember(in: configuration.directory) else { return nil }
+            guard Self.hasFoundingMember(in: configuration.directory) else { return nil }
         }
         self.configuration = configuration
         self.caller = caller
     }
 
     /// Whether any replica is a founding member. Only their ledgers say whether a group was restored: a later node founded no group.
-    private static func hasFirstMember(in directory: String) -> Bool {
+    private static func hasFoundingMember(in directory: String) -> Bool {
         ((try? ReplicaPaths.all(in: directory)) ?? []).contains { (try? StoredReplica(directory: $0))?.isVotingBootstrapMember == true }
     }
 

@@ -19,7 +19,7 @@ final class DiskUsage: Sendable {
     }
 
     /// The interval of background scans, which log long readers even if nobody asks for the status.
-    private static let unaskedInterval = DispatchTimeInterval.seconds(2)
+    private static let backgroundScanInterval = DispatchTimeInterval.seconds(2)
 
     private let directory: String
     private let log: Logger
@@ -37,7 +37,7 @@ final class DiskUsage: Sendable {
     }
 
     private func planRefresh() {
-        queue.asyncAfter(deadline: .now() + Self.unaskedInterval) { [weak self] in
+        queue.asyncAfter(deadline: .now() + Self.backgroundScanInterval) { [weak self] in
             self?.refresh()
             self?.planRefresh()
         }

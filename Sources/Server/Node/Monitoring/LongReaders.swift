@@ -3,7 +3,7 @@ package import DecreeStorage
 /// Finds the programs whose open transactions make a write-ahead log grow.
 package struct LongReaders: Sendable {
     /// The WAL size above which a reader is assumed, even if no lock is visible. Linux does not show the locks of other containers.
-    private static let unexplainedBytes: UInt64 = 1 << 30
+    private static let assumedReaderWALBytes: UInt64 = 1 << 30
 
     /// A description of the long readers, by shard name.
     package private(set) var byShard: [String: String] = [:]
@@ -21,7 +21,7 @@ package struct LongReaders: Sendable {
                 holders[path] = present
                 guard let earlier = former.holders[path] else { return nil }
                 let names = present.filter(earlier.contains).map(\.description).joined(separator: ", ")
-                guard !names.isEmpty || present.isEmpty && earlier.isEmpty && byteCount >= Self.unexplainedBytes else { return nil }
+                guard !names.isEmpty || present.isEmpty && earlier.isEmpty && byteCount >= Self.assumedReaderWALBytes else { return nil }
                 return "\(names.isEmpty ? "some reader" : names) keeps a transaction open on \(path), whose -wal has \(byteCount >> 20) MiB"
             }
             if !sentences.isEmpty { byShard[shard] = sentences.joined(separator: "; ") }

@@ -39,7 +39,7 @@ final class Monitor {
     private var checked: (future: EventLoopFuture<Blockers>, sharedUntil: NIODeadline)?
     private var gate = ServiceGate()
     private var isStopped = false
-    private var latestPicture: (future: EventLoopFuture<ClusterPicture>, askedAt: NIODeadline)?
+    private var latestPageModel: (future: EventLoopFuture<StatusPageModel>, askedAt: NIODeadline)?
     private var history = TrafficHistory()
     /// When each silent peer stopped answering, by node name.
     private var downSince: [String: String] = [:]
@@ -163,13 +163,13 @@ final class Monitor {
 
     // MARK: - All nodes
 
-    private func picture() -> EventLoopFuture<ClusterPicture> {
+    private func picture() -> EventLoopFuture<StatusPageModel> {
         let now = eventLoop.now
-        if let latestPicture, now - latestPicture.askedAt < Self.reportAge { return latestPicture.future }
+        if let latestPageModel, now - latestPageModel.askedAt < Self.reportAge { return latestPageModel.future }
         let documents = cluster.nodes.map { $0.id == node.id ? ownDocument() : document(of: $0) }
-        let picture = EventLoopFuture.whenAllComplete(documents, on: eventLoop).assumeIsolated().map { [self] in makePicture($0) }
+        let picture = EventLoopFuture.whenAllComplete(documents, on: eventLoop).assumeIsolated().map { [self] in makePageModel($0) }
             .nonisolated()
-        latestPicture = (picture, now)
+        latestPageModel = (picture, now)
         return picture
     }
 
@@ -192,7 +192,7 @@ final class Monitor {
         }
     }
 
-    private func makePicture(_ documents: [Result<NodeDocument, any Error>]) -> ClusterPicture {
+    private func makePageModel(_ documents: [Result<NodeDocument, any Error>]) -> StatusPageModel {
         var traffic: [String: NodeTraffic] = [:]
         let answers = zip(cluster.nodes, documents).map { node, result in
             traffic[node.name] = try? result.get().traffic
@@ -200,7 +200,7 @@ final class Monitor {
             let status = result.map { redacted($0.status) }
             return ClusterStatus.Answer(name: node.name, datacenter: node.datacenter, client: "\(node.client)", status)
         }
-        return ClusterPicture(
+        return StatusPageModel(
             ClusterStatus(cluster: cluster.name, nodes: answers), seenFrom: node.name, downSince: downSince, traffic: traffic)
     }
 }

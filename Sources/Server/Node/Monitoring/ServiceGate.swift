@@ -50,8 +50,8 @@ package struct ServiceGate {
             behind.insert(group.name)
             // During an election, which every membership change causes, a group briefly looks lost. A missing vote must still block then.
             let mayWork = status.uptimeSeconds - workedAt[group.name, default: 0] < Self.waitSeconds
-            let isVoterOfSilentShard = gaps.shards.contains { $0.name == group.name } && Self.votes(group, status)
-            if mayWork, !isVoterOfSilentShard { blockers.append("\(group.name): \(lack)") }
+            let votesInUnreachableShard = gaps.shards.contains { $0.name == group.name } && Self.votes(group, status)
+            if mayWork, !votesInUnreachableShard { blockers.append("\(group.name): \(lack)") }
         }
         if blockers.isEmpty { awaitedGroups = behind }
         return blockers

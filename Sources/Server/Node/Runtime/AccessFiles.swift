@@ -24,7 +24,7 @@ struct AccessFiles: Sendable {
             firstCertificateStamps = []
             return
         }
-        try Self.refuseSwitchWord(settings.folder, of: "tls", naming: "folder of the certificates", in: configurationPath)
+        try Self.refuseBooleanAsPath(settings.folder, of: "tls", naming: "folder of the certificates", in: configurationPath)
         let folder = Self.path(settings.folder, besides: configurationPath)
         do throws(EncryptionProblem) { encryption = try Encryption(settings, folder: folder, node: node) } catch {
             throw ConfigurationProblem(file: configurationPath, line: nil, text: "tls: \(error)")
@@ -43,7 +43,7 @@ struct AccessFiles: Sendable {
     }
 
     /// The warning for a cluster that requires no password.
-    static func openText(_ node: NodeDescription) -> String { "everybody who reaches \(node.client) may read and write everything" }
+    static func openAccessWarning(_ node: NodeDescription) -> String { "everybody who reaches \(node.client) may read and write everything" }
 
     static let lockOutText = "no user can log in, so every client and tool is refused: add a user that is on and has a password"
 
@@ -56,10 +56,10 @@ struct AccessFiles: Sendable {
     }
 
     /// Refuses `true` or `false` where a path is expected, unless a file of that name exists: earlier releases advised creating one.
-    static func refuseSwitchWord(_ name: String, of field: String, naming subject: String, in configurationPath: String)
+    static func refuseBooleanAsPath(_ name: String, of field: String, naming subject: String, in configurationPath: String)
         throws(ConfigurationProblem)
     {
-        guard ClusterFile.isSwitchWord(name), access(path(name, besides: configurationPath), F_OK) != 0 else { return }
+        guard ClusterFile.isBooleanWord(name), access(path(name, besides: configurationPath), F_OK) != 0 else { return }
         throw ConfigurationProblem(
             file: configurationPath, line: nil, text: "\(field): '\(name)' is no path: name the \(subject), or leave the field out")
     }
@@ -107,7 +107,7 @@ struct AccessFiles: Sendable {
             if stamps != certificateStamps, let encryption {
                 certificateStamps = stamps
                 do throws(EncryptionProblem) {
-                    try encryption.readAgain()
+                    try encryption.reloadFiles()
                     await changed(.certificates)
                 } catch { await changed(.problem("the certificates stay as they were: \(error)")) }
             }

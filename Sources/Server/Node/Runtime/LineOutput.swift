@@ -67,7 +67,7 @@ package final class LineOutput: Sendable {
 
     private func put(_ line: [UInt8]) {
         let isOut = reportLoss() && send(line)
-        let isGapNext = state.withLock { state in
+        let shouldReportLossNow = state.withLock { state in
             if !isOut { state.lost += 1 }
             state.waitingBytes -= line.count
             guard state.waitingBytes == 0, state.refused > 0 else { return false }
@@ -76,7 +76,7 @@ package final class LineOutput: Sendable {
             state.reason = "nobody took them in time"
             return isOut
         }
-        if isGapNext { _ = reportLoss() }
+        if shouldReportLossNow { _ = reportLoss() }
     }
 
     /// Reports lost lines. False if there are some, and they can't be reported yet.

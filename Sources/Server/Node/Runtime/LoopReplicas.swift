@@ -52,7 +52,7 @@ final class LoopReplicas {
         var group = DecreePaxos.Settings()
         let share = parts.storage.writeBudget.bytesPerReplicaAllowingForSplits
         group.retainedBytesMax = min(group.retainedBytesMax, share)
-        group.laggingBytesMax = 4 * share
+        group.followerLogBytesMax = 4 * share
         let host = ShardHost(
             node: parts.node.id, table: shards.table, groupSettings: group, limits: limits, port: self, otherLoops: shards)
         shards.host = host
@@ -94,7 +94,7 @@ extension LoopReplicas: HostPort {
         let server = ShardServer(
             settings: settings, recovered: replica.ledgerState, appliedUpTo: replica.backgroundReplayLastSlot,
             rolledUpTo: replica.appliedUpToAtOpen,
-            aloneSince: closedAt[ordinal] ?? parts.storage.lockedAt, ledger: replica.ledger, table: replica.table,
+            earlierProcessesEndedBy: closedAt[ordinal] ?? parts.storage.lockedAt, ledger: replica.ledger, table: replica.table,
             snapshots: replica.snapshots,
             procedures: parts.scripts.port(for: settings.possiblyServedKeyRanges, on: eventLoop), network: network, timing: timing,
             client: client, elections: elections, leases: parts.leases, ordinal: ordinal)

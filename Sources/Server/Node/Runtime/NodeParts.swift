@@ -16,7 +16,7 @@ struct NodeParts: Sendable {
     let scripts: ScriptEngine
     let leases = SharedLeases(process: .random(in: .min ... .max))
     let encryption: Encryption?
-    let facts: NodeFacts
+    let facts: SharedNodeInfo
     let fileText: String
     let requests: NodeRequests
     let manager: ServiceManager?

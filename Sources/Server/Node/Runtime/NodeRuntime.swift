@@ -40,7 +40,7 @@ final class NodeRuntime {
         let shards = NodeShards(parts, loop: loop, members: allShards)
         let transport = isFirst ? Self.makeTransport(parts, shards) : nil
         roleStatus = isFirst ? parts.manager.map { RoleStatus($0, shards, eventLoop: eventLoop) } : nil
-        let gaps = isFirst ? ShardGaps(node: node.id, shards: shards) : nil
+        let gaps = isFirst ? UnreachableShardProbe(node: node.id, shards: shards) : nil
         shards.gaps = gaps
         sentinel = gaps.map { SentinelWatch(node: node.id, shards: shards, gaps: $0, log: log) }
         shards.transport = transport
@@ -106,7 +106,7 @@ final class NodeRuntime {
         roleStatus?.changed()
         guard let ports else { return loop.openPipe() }
         // Another loop may have posted the cluster's identity, which the transport needs for its first message.
-        loop.takePosted()
+        loop.runPostedWork()
         sentinel?.start()
         return loop.openPipe().assumeIsolated().flatMap { ports.peers.start() }.flatMap { [node] in ports.clients.listen(as: node) }
             .nonisolated()
@@ -136,7 +136,7 @@ final class NodeRuntime {
 
     func show(_ map: StatusDocument.Map, removed: [NodeID: String]) {
         describer.map = map
-        ports?.peers.useRemoved(removed, epoch: UInt64(map.epoch), haveFormerIdentity: map.epoch > NodeRecovery.epochsSkipped)
+        ports?.peers.setRemovedNodes(removed, epoch: UInt64(map.epoch), haveFormerIdentity: map.epoch > NodeRecovery.recoveryEpochIncrement)
     }
 
     var newestMapEpochOfPeers: Int { Int(clamping: shards.transport?.newestMapEpochOfPeers ?? 0) }

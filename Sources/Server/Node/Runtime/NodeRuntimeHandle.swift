@@ -33,7 +33,7 @@ final class NodeRuntimeHandle: Sendable {
         groups = Mutex(parts.groups)
     }
 
-    var facts: NodeFacts { parts.facts }
+    var facts: SharedNodeInfo { parts.facts }
 
     private var first: NIOLoopBound<NodeRuntime> { runtimes[LoopPlacement.first] }
 
@@ -80,7 +80,7 @@ final class NodeRuntimeHandle: Sendable {
             let runtime = runtime(for: request, groups)
             let answer = runtime.eventLoop.makePromise(of: ServiceReply.self)
             runtime.eventLoop.execute {
-                runtime.value.loop.takePosted()
+                runtime.value.loop.runPostedWork()
                 runtime.value.localCommands.execute(request, number: number, answer: answer)
             }
             return (runtime, answer.futureResult)
@@ -197,7 +197,7 @@ final class NodeRuntimeHandle: Sendable {
     func checkReadiness(doubts: [String: String]) -> EventLoopFuture<Readiness.Gaps?> {
         let missing: EventLoopPromise<Readiness.Gaps?> = first.eventLoop.makePromise()
         first.eventLoop.execute { [first] in
-            first.value.loop.takePosted()
+            first.value.loop.runPostedWork()
             first.value.checkReadiness(doubts: doubts) { missing.succeed($0) }
         }
         return missing.futureResult

@@ -18,7 +18,7 @@ final class NodeShards: LoopMember {
     /// Only the first loop has these.
     unowned var transport: PeerTransport?
     weak var roleStatus: RoleStatus?
-    weak var gaps: ShardGaps?
+    weak var gaps: UnreachableShardProbe?
     var heartbeats: NodeHeartbeats?
     /// What other loops need to read this loop's replicas directly, by ordinal.
     var sharedReads: [Int: SharedReads] = [:]
@@ -68,14 +68,14 @@ final class NodeShards: LoopMember {
     func received(_ envelope: Envelope, _ shard: ShardID) {
         guard let ordinal = table.groups.ordinals[shard] else { return }
         guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(envelope, shard) } }
-        loop.takePosted()
+        loop.runPostedWork()
         table.dispatch(envelope, ordinal) { perform(ordinal) { $0.received(envelope) } }
     }
 
     func received(_ message: ServiceMessage, from node: NodeID, _ shard: ShardID) {
         guard let ordinal = table.groups.ordinals[shard] else { return }
         guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(message, from: node, shard) } }
-        loop.takePosted()
+        loop.runPostedWork()
         table.dispatch(message, from: node, ordinal) { perform(ordinal) { $0.received(message, from: node) } }
     }
 

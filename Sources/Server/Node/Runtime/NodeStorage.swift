@@ -54,7 +54,7 @@ final class NodeStorage: Sendable {
             let shard = groups.all[ordinal]
             do throws(StorageError) {
                 return try replicaDirectory(of: shard, in: groups.cluster).decideStart(
-                    environment(groups.cluster, supervisor: supervisorAtStart(of: ordinal, groups)))
+                    environment(groups.cluster, supervisor: startupCheckHandler(of: ordinal, groups)))
             } catch {
                 guard !shard.isMap, error.kind == .interrupted || error.kind == .full else { throw error }
                 if error.kind == .full { checks.add(ordinal, table: nil) }
@@ -68,9 +68,9 @@ final class NodeStorage: Sendable {
         {
             let shard = groups.all[ordinal]
             do throws(StorageError) {
-                return try open(ordinal, of: groups, queues, verdict: verdict, supervisor: supervisorAtStart(of: ordinal, groups))
+                return try open(ordinal, of: groups, queues, verdict: verdict, supervisor: startupCheckHandler(of: ordinal, groups))
             } catch {
-                guard error.isForeseen, !shard.isMap else {
+                guard error.wasDetectedInAdvance, !shard.isMap else {
                     if error.kind == .interrupted || trySetAside(shard, of: groups.cluster, after: error) { return nil }
                     throw error
                 }
@@ -80,8 +80,8 @@ final class NodeStorage: Sendable {
         }
 
         /// The handler that defers long checks. The map gets none: the node can't serve without it, and so waits for its check.
-        private func supervisorAtStart(of ordinal: Int, _ groups: NodeGroups) -> StorageEnvironment.IntegrityCheckHandler? {
-            groups.all[ordinal].isMap ? nil : checks.supervisorAtStart(of: ordinal)
+        private func startupCheckHandler(of ordinal: Int, _ groups: NodeGroups) -> StorageEnvironment.IntegrityCheckHandler? {
+            groups.all[ordinal].isMap ? nil : checks.startupCheckHandler(of: ordinal)
         }
 
         /// Sets a damaged replica aside, if that is allowed. Returns true if an empty replica may now replace it.
@@ -490,7 +490,7 @@ final class NodeStorage: Sendable {
     /// Writes the applied entries to disk and closes the files. Blocks until they are closed.
     func close() {
         checks.interrupt()
-        checks.waitForOpenings()
+        checks.waitForReopenings()
         changes.sync {
             for replica in replicas.withLock({ $0.values }) { replica.close() }
         }

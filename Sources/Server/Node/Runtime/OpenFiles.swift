@@ -12,7 +12,7 @@ package struct OpenFiles: Hashable, Sendable {
     private static let reservedPerLoop = 6
 
     /// The descriptors that SwiftNIO opens for an event loop: epoll, an eventfd and a timerfd.
-    static let openedByLoop = 3
+    static let descriptorsPerEventLoop = 3
 
     package let limit: Int
 

@@ -12,11 +12,11 @@ final class SentinelWatch {
     private let node: NodeID
     private let shards: NodeShards
     private let log: Logger
-    private let gaps: ShardGaps
+    private let gaps: UnreachableShardProbe
     private var serves: Bool = false
     private var timer: Scheduled<Void>?
 
-    init(node: NodeID, shards: NodeShards, gaps: ShardGaps, log: Logger) {
+    init(node: NodeID, shards: NodeShards, gaps: UnreachableShardProbe, log: Logger) {
         self.node = node
         self.shards = shards
         self.log = log

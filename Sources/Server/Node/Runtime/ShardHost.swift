@@ -20,7 +20,7 @@ package final class ShardHost {
     private var changes: [Int: (AdministrationReply) -> Void] = [:]
     /// The replicas that could not be set aside. Without this, each further introduction would close and reopen them.
     private var unmovable: Set<Int> = []
-    private var reopenings: [Int: ReopeningPace] = [:]
+    private var reopenings: [Int: ReopeningBackoff] = [:]
     /// The replicas that stay closed, since they are damaged beyond repair.
     private var stopped: Set<Int> = []
 
@@ -151,7 +151,7 @@ package final class ShardHost {
     }
 
     private func reopen(_ ordinal: Int, forSmallerBatchesAfter slot: Slot) {
-        guard changes[ordinal] == nil, reopenings[ordinal, default: ReopeningPace()].claimReopening(forBatchAfter: slot) else { return }
+        guard changes[ordinal] == nil, reopenings[ordinal, default: ReopeningBackoff()].claimReopening(forBatchAfter: slot) else { return }
         reopen(ordinal, because: .oversizedBatch)
     }
 
@@ -169,7 +169,7 @@ package final class ShardHost {
     }
 
     private func openAgain(_ ordinal: Int) {
-        port.after(reopenings[ordinal, default: ReopeningPace()].nextDelay(at: port.now)) { [weak self] in
+        port.after(reopenings[ordinal, default: ReopeningBackoff()].nextDelay(at: port.now)) { [weak self] in
             guard let self else { return }
             port.reopenReplica(ordinal, of: groups) { [weak self] in self?.reopened(ordinal, $0) }
         }

@@ -52,7 +52,7 @@ final class TableChecks: Sendable {
     func remove(_ ordinal: Int) { checks.withLock { $0[ordinal] = nil } }
 
     /// The handler for startup. It declines a long check or repair, and records the replica to be opened later.
-    func supervisorAtStart(of ordinal: Int) -> StorageEnvironment.IntegrityCheckHandler {
+    func startupCheckHandler(of ordinal: Int) -> StorageEnvironment.IntegrityCheckHandler {
         { [self] progress in
             if progress.tableBytes <= Self.bytesAtStartMax { return true }
             add(ordinal, table: progress.tablePath)
@@ -81,5 +81,5 @@ final class TableChecks: Sendable {
     /// Interrupts the running checks. The next start runs the unfinished ones again.
     func interrupt() { stopping.store(true, ordering: .relaxed) }
 
-    func waitForOpenings() { openings.waitUntilAllOperationsAreFinished() }
+    func waitForReopenings() { openings.waitUntilAllOperationsAreFinished() }
 }

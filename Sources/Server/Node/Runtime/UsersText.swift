@@ -15,7 +15,7 @@ struct UsersText {
         case .text(let text, let firstLine)?: self.init(path: configurationPath, text: text, firstLine: firstLine)
         case .file(let name)?:
             let path = AccessFiles.path(name, besides: configurationPath)
-            try AccessFiles.refuseSwitchWord(name, of: "users-file", naming: "file of the users", in: configurationPath)
+            try AccessFiles.refuseBooleanAsPath(name, of: "users-file", naming: "file of the users", in: configurationPath)
             self.init(path: path, text: try FileText.read(path), firstLine: 1)
         }
     }

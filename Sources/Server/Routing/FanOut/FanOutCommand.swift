@@ -31,7 +31,7 @@ struct FanOutCommand {
             return (part as? any WriteOperation).map { .mutation(.write($0)) } ?? (part as? any ReadOperation).map { .query(.read($0)) }
                 ?? command
         }
-        replyForm = operation.map { type(of: $0).answersEachKey ? .valuePerKey : .sumOfCounts } ?? .versionPerKey
+        replyForm = operation.map { type(of: $0).answersPerKey ? .valuePerKey : .sumOfCounts } ?? .versionPerKey
         isMutation = operation is any WriteOperation
         keyCount = keys.count
         let positionsByOrdinal = Dictionary(grouping: ordinals.indices) { ordinals[$0] }

@@ -85,7 +85,7 @@ final class KeyRoutes {
     }
 
     private func makeRoute(
-        _ stretch: ShardHistory.Stretch, after earlier: ArraySlice<Route>, _ cluster: ClusterDescription, _ timeMax: TimeSpan
+        _ stretch: ShardHistory.RangeRoute, after earlier: ArraySlice<Route>, _ cluster: ClusterDescription, _ timeMax: TimeSpan
     )
         -> Route
     {

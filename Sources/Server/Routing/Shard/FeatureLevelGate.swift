@@ -89,7 +89,7 @@ final class FeatureLevelGate {
     private func allows(_ command: Command) -> Bool {
         switch levelSource {
         case .localReplica: clients.featureLevel.allows(command)
-        case .remoteLeader: clients.featureLevel >= .v4 || !command.awaitsFourthLevel
+        case .remoteLeader: clients.featureLevel >= .v4 || !command.mustWaitForLevel4
         }
     }
 

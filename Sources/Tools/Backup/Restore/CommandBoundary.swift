@@ -44,7 +44,7 @@ struct CommandBoundary {
 
     /// The entry's commands, up to and including the named one.
     private var commands: [LoggedCommand] { (command?.mutation.loggedCommands ?? []).filter { $0.position ?? 0 <= name.position ?? .max } }
-    private var isFlush: Bool { command?.mutation.bringsFlush == true }
+    private var isFlush: Bool { command?.mutation.isOrPreparesFlush == true }
     private var isInPipeline: Bool { if case .shared? = command?.mutation { true } else { false } }
 
     init(before name: CommandName, in shards: [LoggedShard], hasOneClock: Bool) throws {

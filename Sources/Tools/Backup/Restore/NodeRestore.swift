@@ -22,7 +22,7 @@ package struct NodeRestore {
     /// `configurationPath` defaults to the source's cluster file. `nodeName` defaults to the cluster's only node, or else the source's
     /// node.
     package init(_ source: RestoreSource, configurationPath: String?, nodeName: String?, directory: String) throws(ExitFailure) {
-        let map = configurationPath == nil ? try source.mapInPlaceOfFile() : nil
+        let map = configurationPath == nil ? try source.mapAsClusterFile() : nil
         let (file, path) = if let map { (file: map, path: "the map") } else { try source.clusterFile(configurationPath) }
         let nodes = file.cluster.nodes
         guard let nodeName = nodeName ?? (nodes.count == 1 ? nodes[0].name : source.nodeName) else {

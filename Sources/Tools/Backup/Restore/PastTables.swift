@@ -11,7 +11,7 @@ package struct PastTables {
     /// The tables' paths, by shard name.
     package let paths: [String: String]
     /// Which table has which keys. Nil for a plain backup, whose files must not be moved.
-    package let keys: KeyHolders?
+    package let keys: KeyOwnership?
     /// The shards that may lack acknowledged writes.
     package let incomplete: [String]
     /// Nil if the source has no logs.
@@ -53,7 +53,7 @@ package struct PastKeys: SavedKeys {
     }
 
     private init(_ past: PastTables, scratch: String) throws {
-        let holders = try past.keys ?? KeyHolders(past.paths.mapValues { try StoredTable(path: $0).keyTransfers })
+        let holders = try past.keys ?? KeyOwnership(past.paths.mapValues { try StoredTable(path: $0).keyTransfers })
         clusterName = past.clusterName
         tables = past.paths.sorted { $0.key < $1.key }.map { ($1, holders.ranges[$0] ?? []) }
         complete = past.paths.keys.filter { !past.incomplete.contains($0) }.flatMap { holders.ranges[$0] ?? [] }

@@ -15,22 +15,22 @@ import Foundation
 enum Resharding {
     /// `sources` are the paths of the tables, by shard name. Each new table is `NAME.sqlite` in `directory`. If `keys` is nil, the key
     /// ranges are read from the tables.
-    static func copy(_ sources: [String: String], holding keys: KeyHolders?, into cluster: ClusterDescription, in directory: String) throws
+    static func copy(_ sources: [String: String], holding keys: KeyOwnership?, into cluster: ClusterDescription, in directory: String) throws
     {
         let tables = sources.mapValues { BackupTable(path: $0, environment: .onRealFileSystem()) }
-        let holders = try keys ?? KeyHolders(tables.mapValues { try $0.keyTransfers() })
+        let holders = try keys ?? KeyOwnership(tables.mapValues { try $0.keyTransfers() })
         let stamps = try tables.mapValues { try $0.appliedPosition().stamp }.filter { holders.ranges[$0.key] != nil }
         let stamp = stamps.values.max() ?? .zero
         let feeds = try cluster.shards.map { try ShardFeed("\(directory)/\($0.name).sqlite", stamp: stamp) }
         var times: [String: UInt64] = [:]
         var libraries: [FunctionLibrary]?
-        var progress = PeriodicLine()
+        var progress = ThrottledProgressLine()
         // Start with the newest table, which supplies the function libraries.
         for (name, _) in stamps.sorted(by: { ($1.value, $0.key) < ($0.value, $1.key) }) {
             guard let path = sources[name], let ranges = holders.ranges[name], !ranges.isEmpty else { continue }
             let rows = try BackupRows(path: path, scratchPath: "\(directory)/\(name).upgraded")
             times[name] = rows.expiryClockMilliseconds
-            try requireOneTime(times)
+            try requireClocksAgree(times)
             // A shard that has only just started may not have them yet.
             if libraries?.isEmpty ?? true { libraries = rows.functionLibraries }
             try rows.forEachRowInTransferFormat(in: ranges) { key, row in
@@ -53,7 +53,7 @@ enum Resharding {
 
     /// Throws if one shard's expiry clock is far ahead, since all new shards get the latest of these times. An idle shard's clock stands
     /// still, so a time in the past is harmless.
-    private static func requireOneTime(_ times: [String: UInt64]) throws(ExitFailure) {
+    private static func requireClocksAgree(_ times: [String: UInt64]) throws(ExitFailure) {
         guard let latest = times.max(by: { $0.value < $1.value }), let earliest = times.min(by: { $0.value < $1.value }) else { return }
         let lead = latest.value - min(latest.value, max(earliest.value, UInt64(Date().timeIntervalSince1970 * 1000)))
         guard lead > ClockReset.toleratedMilliseconds else { return }

@@ -25,15 +25,15 @@ package struct RestorePlan: Hashable, Sendable {
     /// Whether the backup has the same shards as the cluster file. If not, its keys must be resharded.
     package static func fits(_ path: String, _ cluster: ClusterDescription) throws(ExitFailure) -> Bool {
         if let file = try singleFile(path) {
-            return cluster.shards.map(\.name) == [file.owner.shardName] && !hasOtherHistory(than: cluster) { _ in path }
+            return cluster.shards.map(\.name) == [file.owner.shardName] && !disagreesOnRemovedShards(than: cluster) { _ in path }
         }
         return Set(try BackupManifest.read(path).shards.map { [$0.name, $0.keys] }) == Set(cluster.shards.map { [$0.name, $0.keys.text] })
-            && !hasOtherHistory(than: cluster) { "\(path)/\($0).sqlite" }
+            && !disagreesOnRemovedShards(than: cluster) { "\(path)/\($0).sqlite" }
     }
 
     /// Whether the tables and `cluster` disagree on removed shards. False if a table is damaged, or has handed over some of its shard's
     /// keys: the restore refuses such a table later.
-    private static func hasOtherHistory(than cluster: ClusterDescription, path: (_ shard: String) -> String) -> Bool {
+    private static func disagreesOnRemovedShards(than cluster: ClusterDescription, path: (_ shard: String) -> String) -> Bool {
         var transfers: [String: KeyTransfers] = [:]
         for shard in cluster.shards {
             guard let own = try? StoredTable(path: path(shard.name)).keyTransfers, own.rangeAlreadyHandedOver(of: shard) == nil else {
@@ -41,7 +41,7 @@ package struct RestorePlan: Hashable, Sendable {
             }
             transfers[shard.name] = own
         }
-        return !KeyHolders(transfers).agreeOnRemovedShards(with: cluster)
+        return !KeyOwnership(transfers).agreeOnRemovedShards(with: cluster)
     }
 
     /// Verifies all tables, which reads them in full. Returns the name of the backup's cluster, and the tables' paths by shard name.

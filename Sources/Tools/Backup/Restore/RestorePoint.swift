@@ -93,7 +93,7 @@ package enum RestorePoint: Hashable, Sendable {
 
 extension Entry {
     /// The entry's command, if it is a flush or prepares one.
-    var flush: SessionCommand? { command.flatMap { $0.mutation.bringsFlush ? $0 : nil } }
+    var flush: SessionCommand? { command.flatMap { $0.mutation.isOrPreparesFlush ? $0 : nil } }
 }
 
 extension BackupLog {

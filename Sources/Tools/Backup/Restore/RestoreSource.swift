@@ -14,7 +14,7 @@ import Foundation
 package struct RestoreSource {
     private enum Kind {
         case backup(String)
-        case followed(FollowedGeneration)
+        case followed(BackupGeneration)
         case nodes([String])
     }
 
@@ -44,7 +44,7 @@ package struct RestoreSource {
         switch all[0] {
         case _ where paths.count > 1, .node, .replica: kind = .nodes(paths)
         case .followed(let path):
-            guard let generation = try failing({ try FollowedGeneration.find(point, in: path, salvages: salvages) }) else {
+            guard let generation = try failing({ try BackupGeneration.find(point, in: path, salvages: salvages) }) else {
                 throw .configuration("\(path) has no complete restore point: wait for the follower, or copy its directory again")
             }
             kind = .followed(generation)
@@ -94,11 +94,11 @@ package struct RestoreSource {
         }
         let file = try ParsedFile(path: path ?? own)
         guard path == nil, case .nodes(let paths) = kind else { return (file, path ?? own) }
-        return (try failing { try StoppedNodes.presentFile(file, among: paths) }, own)
+        return (try failing { try StoppedNodes.currentClusterFile(file, among: paths) }, own)
     }
 
     /// The map as a cluster file, when salvaging nodes whose cluster file is stored elsewhere. Nil for any other source.
-    func mapInPlaceOfFile() throws(ExitFailure) -> ParsedFile? {
+    func mapAsClusterFile() throws(ExitFailure) -> ParsedFile? {
         guard salvages, case .nodes(let paths) = kind else { return nil }
         guard !paths.contains(where: { FileLookup.mayExist("\($0)/\(SavedClusterFile.name)") }) else { return nil }
         return try failing { try StoppedNodes.mapFile(of: paths) }
@@ -208,10 +208,10 @@ package struct RestoreSource {
                 report("a transaction across shards is only in some of its shards: the log of another one ends before it")
             }
             let advice = nodes != nil ? "give a majority of the nodes as --from" : "wait for the backup"
-            try requirePoint(rewind, incomplete: incomplete, advice: advice)
+            try requireLogsReachPoint(rewind, incomplete: incomplete, advice: advice)
             if case .until = point {
                 let misdated = try used.filter { try Self.mayBeStampedTooLate(Slot(rewind.cut[$0.name] ?? 0).next, in: $0) }.map(\.name)
-                try requirePoint(rewind, incomplete: Set(misdated), advice: "name a command with --before")
+                try requireLogsReachPoint(rewind, incomplete: Set(misdated), advice: "name a command with --before")
                 incomplete.formUnion(misdated)
             }
             incomplete.formUnion(try shardsInDoubt(rewind.doubts, report))
@@ -228,7 +228,7 @@ package struct RestoreSource {
         case .backup(let path) where salvages:
             let saved = try BackupSalvage(path, for: cluster(), report: report) { Self.scratchPath($0, in: directory) }
             try saved.found.lines(for: saved.tables).forEach(report)
-            let keys = KeyHolders(try saved.tables.mapValues { try BackupTable(path: $0, environment: .onRealFileSystem()).keyTransfers() })
+            let keys = KeyOwnership(try saved.tables.mapValues { try BackupTable(path: $0, environment: .onRealFileSystem()).keyTransfers() })
             let incomplete = Set(saved.incomplete + saved.found.incomplete).sorted()
             return PastTables(
                 clusterName: saved.clusterName, paths: saved.tables, keys: keys, incomplete: incomplete, salvagedUsers: saved.users,
@@ -263,7 +263,7 @@ package struct RestoreSource {
     }
 
     /// Throws if a required key may have been written between the end of its log and the point, and so would get an outdated value.
-    private func requirePoint(_ rewind: Rewind, incomplete: Set<String>, advice: String) throws(ExitFailure) {
+    private func requireLogsReachPoint(_ rewind: Rewind, incomplete: Set<String>, advice: String) throws(ExitFailure) {
         let short = shardsLackingWrites(rewind, incomplete: incomplete)
         guard point != .end, requiredKeys != nil, !short.isEmpty else { return }
         throw .configuration(

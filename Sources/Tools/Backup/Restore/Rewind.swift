@@ -14,7 +14,7 @@ package struct Rewind {
     package let cut: [String: UInt64]
     /// The restore's own entries, applied to each table after the cut.
     package let added: [String: [SlottedEntry]]
-    package let keys: KeyHolders
+    package let keys: KeyOwnership
     /// See `RestoreCut.absent`.
     package let absent: [String]
     /// False if a table already contained a transaction whose part is missing from another shard's log.
@@ -61,7 +61,7 @@ package struct Rewind {
         }
         var transfers: [String: KeyTransfers] = [:]
         for shard in found.shards { transfers[shard.name] = try shard.table.keyTransfers() }
-        keys = logsMayLag || point == .end ? KeyHolders(transfers, laggingIn: cluster) : KeyHolders(transfers)
+        keys = logsMayLag || point == .end ? KeyOwnership(transfers, laggingIn: cluster) : KeyOwnership(transfers)
         try keys.check(against: cluster, allowsGaps: allowsGaps)
     }
 }

@@ -54,12 +54,12 @@ struct StoppedNodes {
             throw ExitFailure.configuration(
                 "the directories have the shard \(unknown), which the cluster does not have: name the file that they ran with")
         }
-        replicas = try (cluster.shards + cluster.removedShards.filter { !$0.isCalledOff }).compactMap { shard in
+        replicas = try (cluster.shards + cluster.removedShards.filter { !$0.isSplitCancelled }).compactMap { shard in
             let own = all.filter { $0.owner.shardName == shard.name && !$0.bootstrapMembersIfJoined.isEmpty }
             let unusable = try damaged[shard.name, default: []] + Self.setAside(shard, in: paths, aheadOf: own)
             let owner = ReplicaOwner(cluster, cluster.nodes[0], shard)
             if let found = try StoppedShard(owner, members: own, damaged: unusable, salvages: salvages) { return found }
-            // A new shard may never have started, and a merged one may be empty. `KeyHolders` determines whether it had keys.
+            // A new shard may never have started, and a merged one may be empty. `KeyOwnership` determines whether it had keys.
             guard shard.source == nil, shard.target == nil, !salvages else { return nil }
             if shard.isAdded, all.contains(where: { $0.owner.shardName == shard.name && $0.awaitsBootstrap }) { return nil }
             throw ExitFailure.configuration(
@@ -78,7 +78,7 @@ struct StoppedNodes {
         var damaged: [String: [StoppedShard.Damaged]] = [:]
         for directory in directories {
             do throws(StorageError) { intact.append(try StoredReplica(stopped: directory)) } catch {
-                guard error.isOfContents else { throw error }
+                guard error.isAboutContents else { throw error }
                 damaged[(directory as NSString).lastPathComponent, default: []].append((directory, error))
             }
         }
@@ -157,7 +157,7 @@ struct StoppedNodes {
     }
 
     /// The newest map in `paths` as a cluster file, with `tls` and the users from a node's `own` file. The rest of `own` may be much older.
-    static func presentFile(_ own: ParsedFile, among paths: [String]) throws -> ParsedFile {
+    static func currentClusterFile(_ own: ParsedFile, among paths: [String]) throws -> ParsedFile {
         guard let map = try newestMap(of: paths), map.epoch > ClusterMap.firstEpoch else { return own }
         return map.rows == own.rows ? own : try ParsedFile(text: map.rows.text(withAccessOf: own.text), name: "the map")
     }

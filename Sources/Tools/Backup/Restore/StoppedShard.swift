@@ -31,7 +31,7 @@ struct StoppedShard {
         for replica in members.filter(\.holdsShardData).sorted(by: { $0.chosenUpTo > $1.chosenUpTo }) where best == nil {
             do throws(StorageError) { best = try ReplicaRestoreSource(of: replica) } catch {
                 // A bad page can cause any kind of error. The salvage itself refuses a newer release, and a file that it may not open.
-                guard error.isOfContents || salvages && error.kind != .busy else { throw error }
+                guard error.isAboutContents || salvages && error.kind != .busy else { throw error }
                 damaged.append((replica.directory, error))
             }
         }

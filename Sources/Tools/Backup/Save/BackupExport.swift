@@ -51,7 +51,7 @@ package struct BackupExport {
         var writer = RDBFileWriter(dialect)
         var keyCount = 0
         var libraries: Set<Bytes> = []
-        var progress = PeriodicLine()
+        var progress = ThrottledProgressLine()
         func write(_ all: [FunctionLibrary]) {
             for library in all where includesLibraries && libraries.insert(library.name).inserted { writer.write(library: library.source) }
         }

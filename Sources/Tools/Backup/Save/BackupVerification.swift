@@ -99,7 +99,7 @@ package struct BackupVerification {
         for shard in held.shards where shard.slot > 0 {
             let path = FollowManifest.tablePath(of: shard.name, in: directory)
             check(path) {
-                try FollowedGeneration(held, in: directory).checkSnapshot(of: shard)
+                try BackupGeneration(held, in: directory).checkSnapshot(of: shard)
                 try Self.checkRows(path)
             }
         }

@@ -11,14 +11,14 @@ final class ConnectedNodes: BackupSource {
     private static let replyBytesMax: Int = 1 << 30
 
     /// How long a node is skipped after a timeout. A hung node would otherwise cost one timeout for each shard.
-    private static let silenceMilliseconds: Int64 = 10_000
+    private static let skipAfterTimeoutMilliseconds: Int64 = 10_000
 
     /// The address that the operator gave.
     private let endpoint: String
     /// Its endpoint is the node that returned the last status.
     private var access: NodeAccess
     /// When a request to each node last timed out.
-    private var silentAt: [String: Int64] = [:]
+    private var timedOutAt: [String: Int64] = [:]
     /// Connections with no replies outstanding.
     private var idle: [String: [NodeClient]] = [:]
     private(set) var connectionCount: Int = 0
@@ -57,7 +57,7 @@ final class ConnectedNodes: BackupSource {
 
     /// Sets `clockOffset` to the median, so that a single wrong clock is outvoted. A node's offset is 0 if the time that it reported lies
     /// between `asked` and now.
-    private func takeClocks(of status: ClusterStatus, asked: Int64) {
+    private func updateClockOffset(of status: ClusterStatus, asked: Int64) {
         let now = Self.ownClock
         let offsets: [Int64] = status.nodes.compactMap { $0.status?.clockMilliseconds }.map { Int64(clamping: $0) }.map {
             $0 - min(max($0, asked), now)
@@ -85,11 +85,11 @@ final class ConnectedNodes: BackupSource {
             status = found.status
         }
         isRefused = false
-        try status.withMap.requireOneHistory()
+        try status.withMap.requireSingleCluster()
         identity = ClusterIdentity(status)
         for node in status.nodes { names[node.client] = node.name }
         for node in status.nodes where node.status != nil && node.via == nil { confirmed[node.client] = identity }
-        takeClocks(of: status, asked: asked)
+        updateClockOffset(of: status, asked: asked)
         others = status.nodes.filter { $0.status != nil }.map(\.client) + status.nodes.filter { $0.status == nil }.map(\.client)
         // A cluster that was restored from this one may run at the advertised addresses.
         if access.routes.entry?.advertised == .otherNode { others = [] }
@@ -97,7 +97,7 @@ final class ConnectedNodes: BackupSource {
     }
 
     private func gather(from node: String) throws(ExitFailure) -> ClusterStatus {
-        let status = try ClusterStatus.gather(from: access.at(node)) { if $0.isRefusalOfAccess { isRefused = true } }
+        let status = try ClusterStatus.gather(from: access.at(node)) { if $0.isAccessDenied { isRefused = true } }
         guard let identity else { return status }
         guard identity.name == status.cluster, node == endpoint || confirmed[node] != nil || identity.fits(ClusterIdentity(status)) else {
             throw .unavailable("\(node) leads to another cluster now, named \(status.cluster)")
@@ -107,7 +107,7 @@ final class ConnectedNodes: BackupSource {
 
     /// Tells the cluster up to what time a backup has all writes. Only the status uses this, so failures are ignored.
     func noteBackup(until time: UInt64, in status: ClusterStatus) {
-        for node in status.nodesThatDateBackups.prefix(2) {
+        for node in status.backupClockCandidates.prefix(2) {
             let words = ["SNAPSHOT", "SAVED", String(max(wallMilliseconds, time) - time)]
             if case .success? = try? ask(node.client, words, seconds: 2, meanwhile: {}) { return }
         }
@@ -122,7 +122,7 @@ final class ConnectedNodes: BackupSource {
     {
         var requests = requests
         while true {
-            if let time = silentAt[node], milliseconds < time + Self.silenceMilliseconds {
+            if let time = timedOutAt[node], milliseconds < time + Self.skipAfterTimeoutMilliseconds {
                 return QueryError("it has not answered a moment ago")
             }
             let kept = idle[node]?.popLast()
@@ -138,7 +138,7 @@ final class ConnectedNodes: BackupSource {
                 if requests.inFlightCount == 0 { idle[node, default: []].append(client) }
                 return refusal
             } catch let error as QueryError {
-                if !error.isAnswer, milliseconds > waitingSince + 1_000 { silentAt[node] = milliseconds }
+                if !error.isAnswer, milliseconds > waitingSince + 1_000 { timedOutAt[node] = milliseconds }
                 // Retry: the node may have closed a working connection, and all of a backup's requests can be repeated.
                 guard hasAnswered, error.kind != .silence else { return error }
                 requests.rewind()

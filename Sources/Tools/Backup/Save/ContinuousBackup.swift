@@ -23,23 +23,23 @@ package final class ContinuousBackup {
     private var blocker: String?
     /// When to next tell the cluster how far the backup reaches. This and `retriesAt` use the monotonic clock, since wall clocks may go
     /// back.
-    private var notesAt: Int64 = 0
+    private var nextBackupNoticeAt: Int64 = 0
     /// No new generation starts before this time, unless the current one ends.
     private var retriesAt: Int64 = 0
     /// Damaged generations, which don't count as replacements for older ones.
     private var damaged: Set<String> = []
     /// Generations already reported as kept beyond `--keep`.
     private var announced: Set<String> = []
-    private var isFutureReported: Bool = false
+    private var hasWarnedOfFutureStart: Bool = false
     /// When the cluster began to refuse the certificate or the login.
     private var refusedSince: Int64?
 
-    private static let notingMilliseconds: Int64 = 10_000
+    private static let backupNoticeMilliseconds: Int64 = 10_000
     private static let retryMilliseconds: Int64 = 600_000
     /// How long refusals are tolerated. The operator may change a password in the cluster first, and only then in its file.
     private static let refusalMillisecondsMax: Int64 = 60_000
     /// How long a reader's hold may delay a deletion. A hung reader must not fill the disk.
-    private static let heldMillisecondsMax: UInt64 = 3_600_000
+    private static let readLockMillisecondsMax: UInt64 = 3_600_000
     /// A shorter log replays quickly, so it is not worth a new generation.
     private static let generationLogBytesMin: UInt64 = 64 << 20
     /// A generation is started over if none of its first this many rounds completes.
@@ -61,7 +61,7 @@ package final class ContinuousBackup {
         }
         let names = try failing { try FileLookup.names(in: out) }
         if let other = names.first(where: {
-            !["LOCK", "lost+found", FollowManifest.doomedName].contains($0) && !FollowManifest.isGeneration($0) && !MacMetadata.matches($0)
+            !["LOCK", "lost+found", FollowManifest.deletingFolderName].contains($0) && !FollowManifest.isGeneration($0) && !MacMetadata.matches($0)
         }) {
             throw ExitFailure.configuration("\(out) has \(other): name a new directory, or one that --follow has made")
         }
@@ -106,9 +106,9 @@ package final class ContinuousBackup {
             refusedSince = nil
             guard let current, progress == .current else { return renewAccess() }
             report(nil)
-            reportIfOfFuture(current)
-            guard source.milliseconds >= notesAt, !endIfDamaged() else { return }
-            notesAt = source.milliseconds + Self.notingMilliseconds
+            warnIfStartsInFuture(current)
+            guard source.milliseconds >= nextBackupNoticeAt, !endIfDamaged() else { return }
+            nextBackupNoticeAt = source.milliseconds + Self.backupNoticeMilliseconds
             source.noteBackup(until: current.manifest.until, in: current.status)
             try deleteOldGenerations()
         } catch let error as ExitFailure where error.isUnavailable {
@@ -148,9 +148,9 @@ package final class ContinuousBackup {
 
     /// Only warns about a generation that starts in the future. The follower can't tell whether the clocks were ahead then, or are behind
     /// now, and in the second case a new generation would claim the wrong instants.
-    private func reportIfOfFuture(_ generation: LogFollower) {
-        let isOfFuture = generation.manifest.since > source.wallMilliseconds + EntryWriteTimes.clockSkewMillisecondsMax
-        guard isOfFuture, !exchange(&isFutureReported, with: true) else { return }
+    private func warnIfStartsInFuture(_ generation: LogFollower) {
+        let startsInFuture = generation.manifest.since > source.wallMilliseconds + EntryWriteTimes.clockSkewMillisecondsMax
+        guard startsInFuture, !exchange(&hasWarnedOfFutureStart, with: true) else { return }
         printNow(
             "\(generation.directory) has begun in the future of the nodes' clocks, so --until reaches nothing of it: "
                 + "if the clocks are right now, follow into a new directory")
@@ -258,7 +258,7 @@ package final class ContinuousBackup {
     private func deleteOldGenerations() throws {
         let all = try FollowManifest.all(in: out, running: current)
         let fileSystem = StorageEnvironment.onRealFileSystem().fileSystem
-        let doomed = "\(out)/\(FollowManifest.doomedName)"
+        let doomed = "\(out)/\(FollowManifest.deletingFolderName)"
         try? FileManager.default.removeItem(atPath: doomed)
         for path in FollowManifest.generations(in: out) where path != current?.directory {
             if let index = all.firstIndex(where: { $0.directory == path }) {
@@ -280,7 +280,7 @@ package final class ContinuousBackup {
                 }
                 let due = max(own.until, next.since) + keptMilliseconds
                 guard due < source.wallMilliseconds else { continue }
-                if source.wallMilliseconds < due + Self.heldMillisecondsMax, GenerationHold.isHeld(path) { return }
+                if source.wallMilliseconds < due + Self.readLockMillisecondsMax, GenerationReadLock.isHeld(path) { return }
             }
             // Rename first, so that a reader sees the whole generation or none of it.
             guard rename(path, doomed) == 0 else { continue }

@@ -8,7 +8,7 @@ package struct CopiedSplits {
     package init(_ transfers: [ShardID: KeyTransfers]) { self.transfers = transfers }
 
     /// False if two files would serve the same keys, or none would, or if a receiver would refuse its source's next attempts.
-    package var fitTogether: Bool {
+    package var areConsistent: Bool {
         transfers.allSatisfy { id, own in
             guard own.all.allSatisfy({ fits(merge: $0, of: id) && fits(withRemovedShard: $0) }) else { return false }
             let outgoing = transfers.values.compactMap { $0[.split(to: id.rawValue)] }

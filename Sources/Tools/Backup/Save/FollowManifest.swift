@@ -26,7 +26,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     package static let name: String = "follow.json"
     /// The name of a generation while it is being deleted.
-    static let doomedName: String = "deleted.part"
+    static let deletingFolderName: String = "deleted.part"
 
     package var cluster: String
     var version: String
@@ -151,7 +151,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         try failing {
             // Keep an unreadable generation, which may have the newest writes. Other unreadable folders, like `lost+found`, are not ours.
             let names = try FileLookup.names(in: directory).filter {
-                isGeneration($0) || $0 != doomedName && access("\(directory)/\($0)", X_OK) == 0
+                isGeneration($0) || $0 != deletingFolderName && access("\(directory)/\($0)", X_OK) == 0
             }
             return [directory] + names.map { "\(directory)/\($0)" }
         }

@@ -150,7 +150,7 @@ package final class LogFollower {
             return .broken("\(shard.name) has been restored or recovered")
         }
         for shard in written?.shards ?? [] {
-            guard let isLost = try hasLostEnd(of: shard) else { return .waiting("no node gives slot \(shard.end) of \(shard.name)") }
+            guard let isLost = try hasLostLastEntry(of: shard) else { return .waiting("no node gives slot \(shard.end) of \(shard.name)") }
             guard isLost else { continue }
             manifest = written ?? manifest
             manifest.isAbandoned = true
@@ -188,7 +188,7 @@ package final class LogFollower {
 
     /// Whether the cluster lost the last entry that this generation has: nodes that run from older files choose different entries for the
     /// same slots. Nil if that is unknown, and new entries must not count until it is known.
-    private func hasLostEnd(of shard: FollowManifest.Shard) throws -> Bool? {
+    private func hasLostLastEntry(of shard: FollowManifest.Shard) throws -> Bool? {
         if status.hasLost(slot: shard.end, of: shard.name) { return true }
         let end = Slot(shard.end)
         let connectionCount = source.connectionCount
@@ -243,7 +243,7 @@ package final class LogFollower {
     /// Records the cluster's removed shards. Stops at one that may have had writes that this generation lacks, and returns its name.
     private func acceptRemovals(of cluster: ClusterDescription) throws -> String? {
         for shard in cluster.removedShards where !manifest.removed.contains(shard.name) {
-            var isEmptied = shard.isCalledOff
+            var isEmptied = shard.isSplitCancelled
             if let index = manifest.shards.firstIndex(where: { $0.name == shard.name }), let log = logs[shard.name]?.log {
                 let own = manifest.shards[index]
                 let table = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), environment: environment)

@@ -60,7 +60,7 @@ package final class ShardCopies {
             // Only leaders report splits, and a shard may have no leader right now. So the files are checked too.
             var transfers: [ShardID: KeyTransfers] = [:]
             for name in status.shardNames { transfers[ShardID(name: name)] = try table(name).keyTransfers() }
-            if !CopiedSplits(transfers).fitTogether { try excuseLostKeys(last, needsLeaders: needsLeaders) }
+            if !CopiedSplits(transfers).areConsistent { try checkLostKeysExplainMismatch(last, needsLeaders: needsLeaders) }
             return copies
         } catch {
             delete([""])
@@ -151,7 +151,7 @@ package final class ShardCopies {
     }
 
     /// Throws unless lost keys explain why the files are inconsistent. The files of a cluster that has lost keys always are.
-    private func excuseLostKeys(_ last: ClusterStatus, needsLeaders: Bool) throws(ExitFailure) {
+    private func checkLostKeysExplainMismatch(_ last: ClusterStatus, needsLeaders: Bool) throws(ExitFailure) {
         guard let keys = status.unservedKeys, keys == last.unservedKeys, try status.endedKeyMoves() == last.endedKeyMoves() else {
             throw ClusterStatus.keysAreMoving
         }

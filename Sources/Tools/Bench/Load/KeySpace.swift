@@ -34,7 +34,7 @@ package struct KeySpace: Sendable {
 
     package let size: Int
     /// The number of keys with each prefix.
-    package let countEach: Int
+    package let countPerPrefix: Int
     private let prefixes: [[UInt8]]
     /// The index of each prefix, repeated according to its weight.
     private let choices: [UInt8]
@@ -48,30 +48,30 @@ package struct KeySpace: Sendable {
             throw .usage("at most 255 prefixes, with weights of at most 1000")
         }
         self.size = size
-        countEach = (count + prefixes.count - 1) / prefixes.count
-        let digits = Decimal.digitCount(countEach)
+        countPerPrefix = (count + prefixes.count - 1) / prefixes.count
+        let digits = Decimal.digitCount(countPerPrefix)
         guard size >= longest + digits else {
             throw .usage("keys of \(size) bytes are too short for a prefix and \(digits) digits")
         }
         self.prefixes = prefixes.map { Array($0.text.utf8) }
         choices = prefixes.enumerated().flatMap { Array(repeating: UInt8($0.offset), count: $0.element.weight) }
-        zipfian = distribution == .zipfian ? Zipfian(count: countEach) : nil
+        zipfian = distribution == .zipfian ? Zipfian(count: countPerPrefix) : nil
     }
 
-    package var count: Int { countEach * prefixes.count }
+    package var count: Int { countPerPrefix * prefixes.count }
 
     /// Picks a random key, and returns its number, which is below `count`.
     package func draw(_ random: inout SplitMix64) -> Int {
         let prefix = choices.count == 1 ? 0 : Int(choices[random.number(below: choices.count)])
-        return prefix * countEach + (zipfian?.draw(&random) ?? random.number(below: countEach))
+        return prefix * countPerPrefix + (zipfian?.draw(&random) ?? random.number(below: countPerPrefix))
     }
 
     func write(_ key: Int, into bytes: UnsafeMutableBufferPointer<UInt8>) {
         // Keys beyond `count` have the first prefix. Checked clients use them to replace keys with an unknown outcome.
         let isExtra = key >= count
-        let prefix = prefixes[isExtra ? 0 : key / countEach]
+        let prefix = prefixes[isExtra ? 0 : key / countPerPrefix]
         for (offset, byte) in prefix.enumerated() { bytes[offset] = byte }
-        Decimal.put(isExtra ? key : key % countEach, from: prefix.count, endingAt: size, in: bytes)
+        Decimal.put(isExtra ? key : key % countPerPrefix, from: prefix.count, endingAt: size, in: bytes)
     }
 
     /// The key as clients send it.

@@ -68,8 +68,8 @@ package final class LoadLoop {
 
     /// Returns false when nothing is left to do.
     private func step(_ now: UInt64) -> Bool {
-        keepTime(now)
-        let ready = poller.wait(nanoseconds: waitLength(now))
+        handleTimers(now)
+        let ready = poller.wait(nanoseconds: waitNanoseconds(now))
         for event in 0..<ready {
             let (index, canWrite) = poller.ready(event)
             let connection = connections[index]
@@ -81,13 +81,13 @@ package final class LoadLoop {
         return isIssuing || settings.drains && connections.contains { !$0.pending.isEmpty }
     }
 
-    private func waitLength(_ now: UInt64) -> UInt64 {
+    private func waitNanoseconds(_ now: UInt64) -> UInt64 {
         guard isIssuing, let schedule, !idle.isEmpty else { return Self.sweepInterval }
         let next = schedule.next
         return next > now ? min(next - now, Self.sweepInterval) : 0
     }
 
-    private func keepTime(_ now: UInt64) {
+    private func handleTimers(_ now: UInt64) {
         control.note(completed: recorder.successes)
         if cpuAtStart == nil, now >= recorder.start { cpuAtStart = Clock.threadCPU() }
         if isIssuing, now >= recorder.end || control.isStopping || source.isExhausted { finishIssuing(now) }

@@ -48,10 +48,10 @@ struct OperationSource {
         }
         guard !isExhausted else { return nil }
         let kind = settings.mix.draw(&random)
-        return Next(kind: kind, request: kind == .write ? .set : .get, key: settings.isFill ? nextOfFill() : keys.draw(&random), number: 1)
+        return Next(kind: kind, request: kind == .write ? .set : .get, key: settings.isFill ? nextFillKey() : keys.draw(&random), number: 1)
     }
 
-    private mutating func nextOfFill() -> Int {
+    private mutating func nextFillKey() -> Int {
         if let key = again.popLast() { return key }
         nextFilled += settings.keysPerWrite
         return nextFilled - settings.keysPerWrite

@@ -23,7 +23,7 @@ final class Cluster {
     private(set) var disk: DiskSupervisor?
 
     /// A command prefix (util-linux's `setpriv`) that makes the kernel kill a server when the benchmark exits for any reason.
-    private static let guardian: [String] = Program.path(of: "setpriv").map { [$0, "--pdeathsig", "KILL"] } ?? []
+    private static let killOnExitPrefix: [String] = Program.path(of: "setpriv").map { [$0, "--pdeathsig", "KILL"] } ?? []
 
     /// Creates an empty directory for the servers; `deinit` removes it. Throws an error if something already listens on one of the ports,
     /// because the benchmark would then fill and measure that server instead.
@@ -60,13 +60,13 @@ final class Cluster {
         guard (try? Server(driver.endpoints[node], timeout: 1)) == nil else {
             throw BenchFailure("\(driver.endpoints[node]) answers while \(driver.name) is down: run no daemon and no container there")
         }
-        let words = Self.guardian + (memoryGroups?[node].launcher ?? []) + driver.command(node, directory)
+        let words = Self.killOnExitPrefix + (memoryGroups?[node].launcher ?? []) + driver.command(node, directory)
         _ = try launch { [servers, log = log(node)] in try servers.start(node, words, log: log) }
     }
 
     func startMonitor(_ words: [String], at endpoint: Endpoint) throws {
         try Self.requireFree(endpoint, for: driver)
-        monitors.append(try launch { [directory] in try ChildProcess(Self.guardian + words, standardError: "\(directory)/monitors.log") })
+        monitors.append(try launch { [directory] in try ChildProcess(Self.killOnExitPrefix + words, standardError: "\(directory)/monitors.log") })
     }
 
     private static func requireFree(_ endpoint: Endpoint, for driver: any SystemDriver) throws(BenchFailure) {
@@ -132,7 +132,7 @@ final class Cluster {
     /// Runs a subcommand of the servers' program. If it fails, throws an error with its last line. `meanwhile` is called once it started.
     func run(_ words: [String], meanwhile: (ChildProcess) throws -> Void = { _ in }) throws {
         let output = "\(directory)/\(words[0]).log"
-        let command = try launch { [program = driver.program] in try ChildProcess(Self.guardian + [program] + words, standardError: output)
+        let command = try launch { [program = driver.program] in try ChildProcess(Self.killOnExitPrefix + [program] + words, standardError: output)
         }
         subcommand = (command, output)
         defer { subcommand.take()?.process.killAndWait() }

@@ -47,7 +47,7 @@ struct RedisDriver: SystemDriver {
             case .kvrocks: "A write counts once the primary and one of two replicas have synced it (synced write-ahead log, WAIT 1)."
             }
         let reads = " There is no consensus: the primary answers reads alone, and can show a write that no replica has yet."
-        return copies + (isAlone ? "" : reads) + (isValkeyInDisguise ? " On this machine, redis-server is a link to Valkey." : "")
+        return copies + (isAlone ? "" : reads) + (isLinkToValkey ? " On this machine, redis-server is a link to Valkey." : "")
     }
 
     var recovery: String {
@@ -64,7 +64,7 @@ struct RedisDriver: SystemDriver {
     }
 
     /// Some packages of Valkey install it under Redis' name too.
-    private var isValkeyInDisguise: Bool {
+    private var isLinkToValkey: Bool {
         guard program == "redis-server", let path = Program.path(of: program) else { return false }
         return URL(fileURLWithPath: path).resolvingSymlinksInPath().lastPathComponent.hasPrefix("valkey")
     }

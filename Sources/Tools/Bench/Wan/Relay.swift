@@ -40,7 +40,7 @@ package final class Relay {
         let target: SocketAddress
         let datagrams: Int32
         let connections: Int32
-        var line = RelayLine()
+        var line = RelayQueue()
     }
 
     private enum Source {
@@ -95,7 +95,7 @@ package final class Relay {
         let start = Clock.now()
         let cpu = Clock.threadCPU()
         while !control.isStopping {
-            for event in 0..<poller.wait(nanoseconds: waitLength(Clock.now())) {
+            for event in 0..<poller.wait(nanoseconds: waitNanoseconds(Clock.now())) {
                 let index = poller.ready(event).index
                 if let source = sources[index] { take(from: source, Clock.now()) }
             }
@@ -104,7 +104,7 @@ package final class Relay {
         return Report(late: late, lost: lost, busy: Double(Clock.threadCPU() - cpu) / Double(max(1, Clock.now() - start)))
     }
 
-    private func waitLength(_ now: UInt64) -> UInt64 {
+    private func waitNanoseconds(_ now: UInt64) -> UInt64 {
         let dues = listeners.compactMap(\.line.nextDue) + streams.flatMap { $0.lines.compactMap(\.nextDue) }
         guard let next = dues.min() else { return Clock.second / 20 }
         return next > now ? min(next - now, Clock.second / 20) : 0
@@ -118,19 +118,19 @@ package final class Relay {
         case .listener(let index): accept(index)
         case .stream(let stream, let side):
             guard stream.isOpen else { return }
-            stream.read(side, now: now, extra: extra() + (isUnlucky() ? 2 * stream.delay : 0))
+            stream.read(side, now: now, extra: extra() + (drawPacketLoss() ? 2 * stream.delay : 0))
         }
     }
 
     private func extra() -> UInt64 { jitter == 0 ? 0 : UInt64(random.number(below: Int(jitter))) }
-    private func isUnlucky() -> Bool { loss > 0 && random.fraction() < loss }
+    private func drawPacketLoss() -> Bool { loss > 0 && random.fraction() < loss }
 
     private func readDatagrams(_ index: Int, _ now: UInt64) {
         var bytes = [UInt8](repeating: 0, count: 65_536)
         while true {
             let count = recv(listeners[index].datagrams, &bytes, bytes.count, 0)
             guard count >= 0 else { return }
-            if isUnlucky() {
+            if drawPacketLoss() {
                 lost += 1
             } else {
                 listeners[index].line.append(Array(bytes[..<count]), due: now + listeners[index].link.delay + extra())

@@ -5,7 +5,7 @@ final class RelayStream {
     /// The socket that was accepted, and the socket to the target.
     let sockets: [Int32]
     /// From the first socket to the second, and back. An empty parcel marks the end.
-    var lines = [RelayLine(), RelayLine()]
+    var lines = [RelayQueue(), RelayQueue()]
     let delay: UInt64
     private(set) var isOpen = true
     /// Whether each side has closed its direction.

@@ -27,7 +27,7 @@ extension ClusterStatus {
         }
         table.append([["peers"]] + nodes.map { $0.status?.peers.map(text) ?? [""] })
         let unreachable = nodes.compactMap { node in node.error.map { "\(node.datacenter) (\(node.name)) does not answer: \($0)" } }
-        let findings = ClusterDiagnosis(self).findingsBesideTable
+        let findings = ClusterDiagnosis(self).findingsForStatusCommand
         let causes = findings.filter { $0.weight == .failure }.flatMap { [$0.text, $0.advice, ""] }
         let sums = totals.isEmpty ? nil : totals.joined(separator: "; ")
         let lines: [String] =

@@ -18,7 +18,7 @@ package struct ProgressLines {
     /// Reports a step that will be retried. Nodes briefly refuse most steps, so only a persistent failure is printed.
     package mutating func report(_ error: QueryError, from node: String, of shard: String) {
         let count = failureCounts[shard, default: 0] + 1
-        if count > Self.quietFailuresMax || error.code == .noperm { report(error.waitingLine(for: node), of: shard) }
+        if count > Self.quietFailuresMax || error.code == .noperm { report(error.waitingMessage(for: node), of: shard) }
         failureCounts[shard] = count
     }
 }

@@ -19,7 +19,7 @@ package struct KeyComparison {
     private var actions: [Key: KeyPlan.Action] = [:]
     private var batch: [Summary] = []
     private var byteCount = 0
-    private var progress = PeriodicLine()
+    private var progress = ThrottledProgressLine()
 
     package init(with target: ImportTarget, isOnlyMissing: Bool = false) {
         self.target = target

@@ -30,14 +30,14 @@ package struct KeyRestore {
             if try !comparison.add(SavedValue(key, in: rows, now: now)) { expiredCount += 1 }
         }
         var plan = KeyPlan(actions: try comparison.finish(), expiredCount: expiredCount)
-        if !isOnlyMissing { try addLaterKeys(than: saved, &plan) }
+        if !isOnlyMissing { try addKeysNewer(than: saved, &plan) }
         return plan
     }
 
     package func carryOut(_ plan: KeyPlan, from saved: some SavedKeys) throws {
         let now = try target.time()
         var writer = KeyWriter(target, replaces: !isOnlyMissing)
-        var progress = PeriodicLine()
+        var progress = ThrottledProgressLine()
         var count = 0
         try saved.forEachKey(in: filter) { key, rows in
             guard plan.actions[key] == .create || plan.actions[key] == .overwrite else { return }
@@ -51,7 +51,7 @@ package struct KeyRestore {
         printNow("has put back \(counted(count, "key")), and deleted \(later.count)")
     }
 
-    private func addLaterKeys(than saved: some SavedKeys, _ plan: inout KeyPlan) throws {
+    private func addKeysNewer(than saved: some SavedKeys, _ plan: inout KeyPlan) throws {
         func add(_ names: [Bytes], in database: Database) {
             for key in names.map(database.stored) where filter.matches(key) && plan.actions[key] == nil {
                 plan.actions[key] = saved.covers(key) ? .delete : .keep

@@ -70,7 +70,7 @@ package struct KeyWriter {
                 for own in Dictionary(grouping: writes, by: { target.cluster.ordinal(owning: $0.key) }).values { _ = try watched.send(own) }
             } else {
                 let requests = writes.flatMap { $0.requests.count > 1 ? Self.transaction($0.requests) : $0.requests }
-                try Self.check(try target.retrying { _ in try target.attemptWithoutLeaving(requests, in: database) })
+                try Self.check(try target.retrying { _ in try target.attemptWithoutFailover(requests, in: database) })
             }
         }
     }
@@ -97,12 +97,12 @@ package struct KeyWriter {
         var requests: [[Bytes]] = []
         var byteCount = 0
         @discardableResult func send(_ requests: [[Bytes]]) throws -> [Reply] {
-            try Self.check(try target.attemptWithoutLeaving(requests, in: Database(of: value.key)))
+            try Self.check(try target.attemptWithoutFailover(requests, in: Database(of: value.key)))
         }
-        var (sentCount, progress) = (0, PeriodicLine())
+        var (sentCount, progress) = (0, ThrottledProgressLine())
         func sendPart() throws {
             sentCount += exchange(&byteCount, with: 0)
-            progress.print("has sent \(PeriodicLine.size(sentCount)) of \(KeyPlan.text(of: value.key))")
+            progress.print("has sent \(ThrottledProgressLine.size(sentCount)) of \(KeyPlan.text(of: value.key))")
             try send(
                 Self.transaction(exchange(&requests, with: []) + [Self.request("PEXPIRE", draft, Bytes(word: Self.draftMilliseconds))]))
         }

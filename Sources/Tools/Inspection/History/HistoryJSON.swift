@@ -73,7 +73,7 @@ struct HistoryJSON: HistoryFormat {
         PrintableText.json(String(decoding: try encoder.encode(value), as: UTF8.self))
     }
 
-    private static func item(of element: ShownElement) -> Item {
+    private static func item(of element: DisplayedElement) -> Item {
         switch element {
         case .field(let name, let value), .scoredMember(let name, let value): Item(name: Text(name), value: Text(value))
         case .fieldExpiry(let name, let time): Item(name: Text(name), expiresAt: TimeText.of(time))

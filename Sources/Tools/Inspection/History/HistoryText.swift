@@ -46,12 +46,12 @@ struct HistoryText: HistoryFormat {
         }
     }
 
-    private static func texts(of elements: [ShownElement], sign: String) -> [String] {
+    private static func texts(of elements: [DisplayedElement], sign: String) -> [String] {
         let rest = elements.count > elementsMax ? ["(\(elements.count - elementsMax) more)"] : []
         return (elements.prefix(elementsMax).map(text) + rest).map { sign + $0 }
     }
 
-    private static func text(of element: ShownElement) -> String {
+    private static func text(of element: DisplayedElement) -> String {
         switch element {
         case .field(let name, let value): "\(KeyText.quoted(name))=\(KeyText.quoted(value))"
         case .fieldExpiry(let name, let time): "(\(KeyText.quoted(name)) expires \(TimeText.of(time)))"

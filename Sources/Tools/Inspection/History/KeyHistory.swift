@@ -24,7 +24,7 @@ package struct KeyHistory {
                 let output = HistoryOutput(asJSON ? HistoryJSON() : HistoryText(key), since: since)
                 let history = KeyHistory(key: key, output: output, scratch: scratch, replay: try ScratchReplay(scratch))
                 switch kind {
-                case .followed(let directory): try history.list(FollowedLogs(in: directory, since: since))
+                case .followed(let directory): try history.list(ContinuousBackupLogs(in: directory, since: since))
                 case .node, .replica: try history.list(SQLSource(path, scratch))
                 case .backup, .file, .tableWithoutLog:
                     throw ExitFailure.configuration("\(path) has no log: name the directory of a node, or of decree backup --follow")
@@ -41,7 +41,7 @@ package struct KeyHistory {
         return (history.stretches.first { $0.keys.contains(key) }?.holders ?? []).compactMap { history[$0]?.name }
     }
 
-    private func list(_ logs: FollowedLogs) throws {
+    private func list(_ logs: ContinuousBackupLogs) throws {
         defer { withExtendedLifetime(logs.hold) {} }
         for (index, generation) in logs.generations.enumerated() {
             let isContinued = logs.generations.dropFirst(index + 1).first?.isContinuation == true

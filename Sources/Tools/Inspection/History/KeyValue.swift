@@ -27,8 +27,8 @@ struct KeyValue {
 
 /// How a collection's elements changed. An element whose value or score changed is both removed and added.
 struct ElementChanges {
-    var added: [ShownElement] = []
-    var removed: [ShownElement] = []
+    var added: [DisplayedElement] = []
+    var removed: [DisplayedElement] = []
     /// Whether the collection is new, so that `added` has all its elements.
     var isWhole = false
 
@@ -38,7 +38,7 @@ struct ElementChanges {
         return ElementChanges(added: Self.subtract(removed, from: added), removed: Self.subtract(added, from: removed), isWhole: isWhole)
     }
 
-    private static func subtract(_ others: [ShownElement], from all: [ShownElement]) -> [ShownElement] {
+    private static func subtract(_ others: [DisplayedElement], from all: [DisplayedElement]) -> [DisplayedElement] {
         var counts = Dictionary(others.map { ($0, 1) }, uniquingKeysWith: +)
         return all.filter { element in
             counts[element]? -= 1
@@ -70,15 +70,15 @@ struct ValueTracker {
         for (subkey, value) in try candidates(of: collection, changes.isWhole ? nil : changed, rows) {
             let former = exchange(&elements[subkey], with: value)
             guard former != value else { continue }
-            if let former { changes.removed.append(ShownElement(Element(subkey: subkey, value: former), of: collection.kind)) }
-            if let value { changes.added.append(ShownElement(Element(subkey: subkey, value: value), of: collection.kind)) }
+            if let former { changes.removed.append(DisplayedElement(Element(subkey: subkey, value: former), of: collection.kind)) }
+            if let value { changes.added.append(DisplayedElement(Element(subkey: subkey, value: value), of: collection.kind)) }
         }
         return KeyValue(content: .collection(collection.kind, count: collection.count, changes), expiresAt: row?.expiresAt)
     }
 
     /// The elements that may have changed, with their present values.
     private func candidates(of collection: Collection, _ changed: [ElementChange]?, _ rows: any ReadableRows) throws -> [(Bytes, Bytes?)] {
-        var range = ShownElement.range(of: collection.kind)
+        var range = DisplayedElement.range(of: collection.kind)
         if let changed {
             return try changed.filter {
                 $0.collection == collection.id && !$0.subkey.precedes(range.lower) && $0.subkey.precedes(range.upper)

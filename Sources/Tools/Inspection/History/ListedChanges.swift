@@ -104,8 +104,8 @@ struct ListedChanges {
         if case .collection(let collection)? = row?.content {
             let dependsOnTime = collection.kind == .stream || collection.kind == .hash && !collection.details.isEmpty
             // Which members `SPOP` removes depends on the release that created the set.
-            let isDrawn = operation.redisCommand.requests.first?.first == Bytes("SPOP".utf8)
-            guard !dependsOnTime, !isDrawn, collection.count <= Self.elementsMax else { return nil }
+            let isRandomPop = operation.redisCommand.requests.first?.first == Bytes("SPOP".utf8)
+            guard !dependsOnTime, !isRandomPop, collection.count <= Self.elementsMax else { return nil }
         }
         rows = own
         return try tracker.read(from: own, changed: nil)

@@ -19,7 +19,7 @@ package struct JoinedCluster {
     }
 
     /// Writes the file to `path`, replacing an older one. If the node does not answer, an existing file is used.
-    package func takeFile(to path: String, directory: String, output: (String) -> Void) throws(ExitFailure) {
+    package func fetchFile(to path: String, directory: String, output: (String) -> Void) throws(ExitFailure) {
         SecretFiles.protectClusterFile(at: path).forEach(output)
         let text: String
         let epoch: Int

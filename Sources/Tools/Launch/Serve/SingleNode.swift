@@ -20,7 +20,7 @@ package struct SingleNode {
     }
 
     /// The default endpoint of commands: the demo's first port, or the single node's default port if only that is in use.
-    package static var usualEndpoint: String {
+    package static var defaultEndpoint: String {
         let demo = Address(host: "127.0.0.1", port: 7001)
         return (PortCheck.isFree(demo) && !PortCheck.isFree(SingleNodeFile.client) ? SingleNodeFile.client : demo).description
     }
@@ -90,14 +90,14 @@ package struct SingleNode {
     }
 
     private func checkLogin(_ cluster: ClusterDescription, at address: Address, followsOptions: Bool) throws(ExitFailure) {
-        let hasOwnUsers = SingleNodeFile.hasOwnUsers(cluster)
-        if followsOptions, hasOwnUsers, settings.login == nil {
+        let hasGeneratedUsers = SingleNodeFile.hasGeneratedUsers(cluster)
+        if followsOptions, hasGeneratedUsers, settings.login == nil {
             throw .configuration("\(path) asks for a password, and DECREE_PASSWORD is not set: set it, or give --no-password")
         }
         let login = try LoginPreview(cluster, configurationPath: path, directory: node.directory)
         let source = login.isDefaultOverridden ? "ACL SETUSER default holds until ACL LOAD" : "\(path) decides about the users"
         // If the operator has defined other users, DECREE_PASSWORD may be meant only for client commands.
-        let expectsPassword = cluster.users == nil || (settings.login == .password && hasOwnUsers)
+        let expectsPassword = cluster.users == nil || (settings.login == .password && hasGeneratedUsers)
         let isExposed = (expectsPassword || (settings.host != nil && followsOptions)) && !PortCheck.isLoopback(address)
         if isExposed, login.isOpen, settings.login != .open {
             let takesPassword = followsOptions && cluster.users == nil && !login.isDefaultOverridden
@@ -105,7 +105,7 @@ package struct SingleNode {
             throw .configuration(
                 "everybody who reaches \(address) could read and write: \(advice), or allow that with --no-password")
         }
-        if settings.login == .password, !login.usesPasswordVariable || (hasOwnUsers && login.isDefaultOverridden) {
+        if settings.login == .password, !login.usesPasswordVariable || (hasGeneratedUsers && login.isDefaultOverridden) {
             printWarning("the password of this start has no effect: \(source)")
         }
         if settings.login == .open, !login.isOpen { printWarning("--no-password has no effect: \(source)") }

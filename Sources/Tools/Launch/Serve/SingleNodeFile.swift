@@ -7,14 +7,14 @@ import DecreeStatus
 enum SingleNodeFile {
     static let client = Address(host: "127.0.0.1", port: 6379)
     /// The peer port's offset from the client port. It is the same as that of Redis Cluster's bus port.
-    static let peerPortDistance: Int = 10_000
+    static let peerPortOffset: Int = 10_000
 
     /// The initial cluster file. The peer port requires no password, so it stays on loopback.
     static func first(of node: LocalNode) throws(ExitFailure) -> ParsedFile {
         let text: String = """
             cluster: decree
             nodes:
-              \(node.name): { datacenter: Datacenter1, peer: \(client.host):\(client.port + peerPortDistance), client: \(client) }
+              \(node.name): { datacenter: Datacenter1, peer: \(client.host):\(client.port + peerPortOffset), client: \(client) }
             shards:
               shard1: { keys: "*" }
 
@@ -27,7 +27,7 @@ enum SingleNodeFile {
         cluster.nodes.count == 1 && cluster.nodes.allSatisfy { $0.peer.host == client.host && $0.listen == nil }
     }
 
-    static func hasOwnUsers(_ cluster: ClusterDescription) -> Bool {
+    static func hasGeneratedUsers(_ cluster: ClusterDescription) -> Bool {
         if case .text(Secret.users, _)? = cluster.users { true } else { false }
     }
 
@@ -37,7 +37,7 @@ enum SingleNodeFile {
         let node = file.cluster.nodes[0]
         let client = Address(host: settings.host ?? node.client.host, port: settings.port ?? node.client.port)
         let peer: Address =
-            client.port == node.client.port ? node.peer : Address(host: node.peer.host, port: client.port + peerPortDistance)
+            client.port == node.client.port ? node.peer : Address(host: node.peer.host, port: client.port + peerPortOffset)
         func address(_ former: Address?, port: Int?) -> Address? {
             guard let port = port ?? former?.port, port != 0 else { return nil }
             return Address(host: former.flatMap { $0.host == node.client.host ? nil : $0.host } ?? client.host, port: port)
@@ -74,7 +74,7 @@ enum SingleNodeFile {
         if login == .password, file.cluster.users == nil {
             return file.text + (file.text.last?.isNewline == true ? "" : "\n") + Secret.usersField
         }
-        guard login == .open, hasOwnUsers(file.cluster) else { return file.text }
+        guard login == .open, hasGeneratedUsers(file.cluster) else { return file.text }
         let lines = file.text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         let before = lines.prefix { !$0.hasPrefix("users:") }
         let after = lines.dropFirst(before.count + 1).drop { $0.hasPrefix(" ") }

@@ -24,7 +24,7 @@ package struct SingleNodeSettings {
         host: String?, port: Int?, httpPort: Int?, sentinelPort: Int?, socket: String?, socketMode: String?, clusterMode: String?,
         login: Login?
     ) throws(ExitFailure) {
-        let portMax = 65_535 - SingleNodeFile.peerPortDistance
+        let portMax = 65_535 - SingleNodeFile.peerPortOffset
         guard 1...portMax ~= port ?? 1 else {
             throw .usage("--port or DECREE_PORT goes from 1 to \(portMax), so that the peer port above it exists")
         }

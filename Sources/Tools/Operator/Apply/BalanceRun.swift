@@ -85,11 +85,11 @@ package struct BalanceRun {
     /// The cluster file and the status of its nodes. A read-only file lacks the edits of earlier runs, so the map's rows are used instead.
     private func present() throws(ExitFailure) -> (file: ParsedFile, status: ClusterStatus) {
         let file = try ParsedFile(path: path)
-        let addresses = try MapChange.presentAddresses(access, file.cluster, path)
-        let status = ClusterStatus.gather(file.cluster, access, at: addresses).withoutOtherNodes
+        let addresses = try MapChange.currentAddresses(access, file.cluster, path)
+        let status = ClusterStatus.gather(file.cluster, access, at: addresses).withoutMisdirectedReplies
         guard !isWritable, status.newestMap?.epoch ?? 0 > ClusterMap.firstEpoch else { return (file, status) }
         let current = try file.with(MapChange.currentMap(status, access).rows, name: path)
-        return (current, ClusterStatus.gather(current.cluster, access, at: addresses).withoutOtherNodes)
+        return (current, ClusterStatus.gather(current.cluster, access, at: addresses).withoutMisdirectedReplies)
     }
 
     private func printMissingLines(of next: ParsedFile) throws(ExitFailure) {
@@ -110,8 +110,8 @@ package struct BalanceRun {
         let drain = try NodeDrain(draining, of: placed)
         var rows = file.rows
         drain.edit(&rows)
-        let isOfFile = status.newestMap?.epoch ?? 0 <= ClusterMap.firstEpoch
-        if let blocker = ReleaseCheck(from: running, rows: file.rows, isOfFile: isOfFile, to: try file.with(rows, name: path)).blocker(
+        let isFromNodeFile = status.newestMap?.epoch ?? 0 <= ClusterMap.firstEpoch
+        if let blocker = ReleaseCheck(from: running, rows: file.rows, isFromNodeFile: isFromNodeFile, to: try file.with(rows, name: path)).blocker(
             status)
         {
             printNow("warning: a later decree balance may fill \(NameList.text(draining)) again, since \(blocker)")
@@ -131,7 +131,7 @@ package struct BalanceRun {
         let running: ClusterDescription? = status.nodes.first { $0.status != nil }.flatMap {
             try? MapChange.cluster(of: $0.name, status, access)
         }
-        let placed = running.flatMap { try? FileMemory.add(of: $0, to: file, name: path).cluster } ?? file.cluster
+        let placed = running.flatMap { try? RememberedRows.add(of: $0, to: file, name: path).cluster } ?? file.cluster
         guard draining.isEmpty else { return try drained(file, placed: placed, running: running ?? placed, status) }
         if case let silent = status.nodes.filter({ $0.status == nil && placed.node(named: $0.name)?.isDrained != true }).map(\.name),
             !silent.isEmpty

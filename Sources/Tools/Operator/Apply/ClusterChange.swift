@@ -60,7 +60,7 @@ package struct ClusterChange {
         try moveMapFromRemovedNodes()
         try map.wait {
             let status = map.status()
-            return removals.delay(status) ?? FirstMembers(from: map.running, to: cluster).delay(status)
+            return removals.delay(status) ?? BootstrapGate(from: map.running, to: cluster).delay(status)
         }
         try callOffSplits()
         try map.run()
@@ -107,7 +107,7 @@ package struct ClusterChange {
     }
 
     private var removals: ShardRemovals {
-        ShardRemovals(from: map.running, isOfFile: map.former.epoch <= ClusterMap.firstEpoch, to: cluster)
+        ShardRemovals(from: map.running, isFromNodeFile: map.former.epoch <= ClusterMap.firstEpoch, to: cluster)
     }
 
     private var removed: [String] { map.running.nodes.map(\.name).filter { cluster.node(named: $0) == nil } }

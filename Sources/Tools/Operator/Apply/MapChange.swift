@@ -14,7 +14,7 @@ struct MapChange {
     /// The map to write. Equal to `former` if the map already has the file.
     let next: ClusterMap
     let former: ClusterMap
-    /// The operator's file, plus the rows that `FileMemory` adds.
+    /// The operator's file, plus the rows that `RememberedRows` adds.
     let file: ParsedFile
     private let path: String
     private let access: NodeAccess
@@ -37,7 +37,7 @@ struct MapChange {
         self.waitSeconds = waitSeconds
         var present: [String: Address] = [:]
         var endpointFailure: ExitFailure?
-        do throws(ExitFailure) { present = try Self.presentAddresses(access, file.cluster, path) } catch {
+        do throws(ExitFailure) { present = try Self.currentAddresses(access, file.cluster, path) } catch {
             // An interrupted run may have moved the endpoint's node already.
             guard error.isUnavailable else { throw error }
             endpointFailure = error
@@ -61,11 +61,11 @@ struct MapChange {
         let status = Self.status(file.cluster, running, access)
         reads = ReadsChange(from: running, to: file.cluster)
         let releases = ReleaseCheck(
-            from: running, rows: former.rows, isOfFile: former.epoch <= ClusterMap.firstEpoch, to: file)
+            from: running, rows: former.rows, isFromNodeFile: former.epoch <= ClusterMap.firstEpoch, to: file)
         if let blocker = releases.blocker(status) { throw .configuration(blocker) }
         // An earlier release would refuse the remembered rows. But a map that already has them keeps them, or its shards would move.
         if !status.showsEarlierRelease || ClusterRows.remembered.contains(where: { former.rows.values[$0] != nil }) {
-            file = try FileMemory.add(of: running, to: given, name: path)
+            file = try RememberedRows.add(of: running, to: given, name: path)
         }
         self.file = file
         var effects: [String: FileEffect] = [:]
@@ -115,7 +115,7 @@ struct MapChange {
         if next != former { _ = try Self.askMap(["SET", "\(former.epoch)", json], access, seconds: waitSeconds, status: status) }
         // The nodes poll the map every second, but its new addresses could disconnect them before that.
         let before = status()
-        for node in file.cluster.nodes { _ = try sendTake(node.name, [json], before) }
+        for node in file.cluster.nodes { _ = try sendMapTake(node.name, [json], before) }
         var current = status()
         for name in file.cluster.nodes.map(\.name) {
             if try deliver(json, to: name, &current) { continue }
@@ -132,7 +132,7 @@ struct MapChange {
     private func deliver(_ json: String, to name: String, _ current: inout ClusterStatus) throws(ExitFailure) -> Bool {
         guard current.answers(name), let effect = try Self.effect(of: file, path, on: name, current, access) else { return false }
         if effect == .restart { try wait { status().blocker(toRestartOf: name) } }
-        guard let reply = try sendTake(name, [json, file.text], current) else { return false }
+        guard let reply = try sendMapTake(name, [json, file.text], current) else { return false }
         if case .simple(let text) = reply, reply != .ok { printNow("\(name): \(text)") }
         if effect == .restart {
             let advice: String =
@@ -152,7 +152,7 @@ struct MapChange {
         _ = try Self.askMap(["FINISH", "\(next.epoch)"], access, seconds: waitSeconds, status: status)
         let status = status()
         let json = JSONText.of(ClusterMap(epoch: next.epoch, rows: next.rows))
-        for node in status.nodes { _ = try sendTake(node.name, [json], status) }
+        for node in status.nodes { _ = try sendMapTake(node.name, [json], status) }
     }
 
     func wait(while blocker: () throws(ExitFailure) -> String?) throws(ExitFailure) {
@@ -162,7 +162,7 @@ struct MapChange {
     private func names(_ effect: FileEffect) -> [String] { file.cluster.nodes.map(\.name).filter { effects[$0] == effect } }
 
     /// Sends `DECREE MAP TAKE` to a node. Nil if the node does not answer.
-    private func sendTake(_ node: String, _ arguments: [String], _ status: ClusterStatus) throws(ExitFailure) -> Reply? {
+    private func sendMapTake(_ node: String, _ arguments: [String], _ status: ClusterStatus) throws(ExitFailure) -> Reply? {
         guard status.answers(node) else { return nil }
         do throws(QueryError) { return try status.ask(node, ["MAP", "TAKE"] + arguments, access, seconds: Self.timeoutSeconds) } catch {
             guard error.isAnswer, error.code != .busy else { return nil }
@@ -195,7 +195,7 @@ struct MapChange {
     }
 
     /// The nodes' client addresses, as the node at the endpoint knows them.
-    static func presentAddresses(_ access: NodeAccess, _ cluster: ClusterDescription, _ path: String) throws(ExitFailure)
+    static func currentAddresses(_ access: NodeAccess, _ cluster: ClusterDescription, _ path: String) throws(ExitFailure)
         -> [String: Address]
     {
         guard !access.endpoint.isEmpty else { return [:] }
@@ -219,7 +219,7 @@ struct MapChange {
         guard status.nodes.contains(where: { $0.status != nil }) else {
             throw .unavailable("no node of \(path) answers: \(status.nodes.first?.error ?? "it names none"); \(endpointAdvice)")
         }
-        try status.requireOneHistory()
+        try status.requireSingleCluster()
         for node in status.nodes {
             guard let document = node.status else { continue }
             guard document.cluster == status.cluster else {

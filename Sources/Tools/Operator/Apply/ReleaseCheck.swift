@@ -9,12 +9,12 @@ package struct ReleaseCheck {
     private let runningRows: ClusterRows
     private let next: ParsedFile
     /// Whether `running` comes from one node's file instead of the map. If so, the other nodes have never had to parse it.
-    private let isOfFile: Bool
+    private let isFromNodeFile: Bool
 
-    package init(from running: ClusterDescription, rows: ClusterRows, isOfFile: Bool, to next: ParsedFile) {
+    package init(from running: ClusterDescription, rows: ClusterRows, isFromNodeFile: Bool, to next: ParsedFile) {
         self.running = running
         runningRows = rows
-        self.isOfFile = isOfFile
+        self.isFromNodeFile = isFromNodeFile
         self.next = next
     }
 
@@ -27,7 +27,7 @@ package struct ReleaseCheck {
         if let old = documents.first(where: { $0.supportedFeatureLevel ?? 1 < level }) {
             return "\(need), and \(old.node) runs \(old.version): upgrade it first"
         }
-        guard isOfFile || Self.fieldOfLevel4(in: running, runningRows) == nil else { return nil }
+        guard isFromNodeFile || Self.fieldOfLevel4(in: running, runningRows) == nil else { return nil }
         // A group reaches a level only once all its members support it.
         let upgraded = Set<String>(documents.flatMap(\.shards).filter { $0.featureLevel ?? 1 >= level }.flatMap(\.voters))
         let unknown: String? = next.cluster.nodes.map(\.name).first {

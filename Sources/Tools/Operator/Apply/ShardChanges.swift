@@ -143,13 +143,13 @@ package struct ShardChanges {
         }
         if !awaited.isEmpty, status.leader(of: move.receiver) == nil {
             line = "waits for \(awaited.sorted().joined(separator: ", ")): a new shard begins once all nodes answer"
-        } else if move.isMerge, !move.isReported, let blocker = status.clockObjection(toMerging: move.source, into: move.receiver) {
+        } else if move.isMerge, !move.isReported, let blocker = status.clockMergeBlocker(toMerging: move.source, into: move.receiver) {
             line = blocker
         } else if let leader = move.leader {
             switch ask(leader, [move.isMerge ? "MERGE" : "SPLIT", move.shard], Self.timeoutSeconds) {
             case .success(let reply):
                 line = reply == .ok ? (move.isMerge ? "is merged into \(move.receiver)" : "has its keys") : reply.text ?? "\(reply)"
-            case .failure(let error): line = error.waitingLine(for: leader)
+            case .failure(let error): line = error.waitingMessage(for: leader)
             }
         }
         guard progress.lines.updateValue(line, forKey: move.description) != line else { return }

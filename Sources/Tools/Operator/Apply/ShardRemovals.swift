@@ -7,21 +7,21 @@ package import DecreeStatus
 package struct ShardRemovals {
     private let running: ClusterDescription
     /// Whether `running` comes from one node's file, because no change has been written into the map yet.
-    private let isOfFile: Bool
+    private let isFromNodeFile: Bool
     private let shards: [ShardDescription]
     /// Merged shards that `running` has removed already.
     private let earlier: [ShardDescription]
 
-    package init(from running: ClusterDescription, isOfFile: Bool = false, to next: ClusterDescription) {
+    package init(from running: ClusterDescription, isFromNodeFile: Bool = false, to next: ClusterDescription) {
         self.running = running
-        self.isOfFile = isOfFile
-        earlier = running.removedShards.filter { !$0.isCalledOff }
+        self.isFromNodeFile = isFromNodeFile
+        earlier = running.removedShards.filter { !$0.isSplitCancelled }
         shards = next.removedShards.filter { shard in !running.removedShards.contains { $0.id == shard.id } }
     }
 
     var plan: [String] {
         shards.map {
-            "\($0.name): " + ($0.isCalledOff ? "its split is called off, and its replicas are deleted" : "its replicas are deleted")
+            "\($0.name): " + ($0.isSplitCancelled ? "its split is called off, and its replicas are deleted" : "its replicas are deleted")
         }
     }
 
@@ -31,17 +31,17 @@ package struct ShardRemovals {
         for shard in earlier {
             guard let move = KeyMove(merging: shard, of: running, status) else { continue }
             // Without a leader, a replica is a leftover only if the map has removed it.
-            guard move.leader != nil || isOfFile && status.voters(of: shard.name) != nil else { continue }
+            guard move.leader != nil || isFromNodeFile && status.voters(of: shard.name) != nil else { continue }
             return "\(shard.name) still runs, and does not say that it is merged: take its removed: out of the nodes' files"
         }
         let advice = "run decree apply without its removed: first"
-        for shard in shards where !shard.isCalledOff && merging(shard) == nil { return "\(shard.name) has not been merged yet: \(advice)" }
+        for shard in shards where !shard.isSplitCancelled && merging(shard) == nil { return "\(shard.name) has not been merged yet: \(advice)" }
         return awaitedMoves(status).first.map { "keys have yet to move from \($0.source) to \($0.receiver): \(advice)" }
     }
 
     /// For each merged shard, the first move that has to end before its removal.
     func awaitedMoves(_ status: ClusterStatus) -> [KeyMove] {
-        shards.filter { !$0.isCalledOff }.compactMap(merging).compactMap { known in
+        shards.filter { !$0.isSplitCancelled }.compactMap(merging).compactMap { known in
             let receivers = [known] + running.history.receivers(of: known)
             let splits = receivers.compactMap { KeyMove(splitOff: $0, of: running, status) }
             return splits.first ?? KeyMove(merging: known, of: running, status)
@@ -55,7 +55,7 @@ package struct ShardRemovals {
 
     /// Why a merged shard is still needed, or nil. That clears within seconds, unless another participant of a transaction is down.
     package func delay(_ status: ClusterStatus) -> String? {
-        for name in shards.filter({ !$0.isCalledOff }).map(\.name) {
+        for name in shards.filter({ !$0.isSplitCancelled }).map(\.name) {
             let moves = status.leader(of: name).flatMap { status.replica(of: name, on: $0)?.keyMoves } ?? []
             guard !moves.contains(where: { $0.isMerge == true && $0.isOver && $0.hasParts != true }) else { continue }
             return "\(name) has no leader, or remembers a transaction that another shard has yet to apply: check decree status"
@@ -68,9 +68,9 @@ package struct ShardRemovals {
         shard: String, error: QueryError
     )? {
         // Skip a split whose source is cancelled too: a shard that never gets its keys passes none on.
-        for shard in shards where shard.isCalledOff && running.history[shard.id] != nil {
+        for shard in shards where shard.isSplitCancelled && running.history[shard.id] != nil {
             guard let source = shard.source.flatMap({ running.history[$0] }),
-                !shards.contains(where: { $0.id == source.id && $0.isCalledOff })
+                !shards.contains(where: { $0.id == source.id && $0.isSplitCancelled })
             else { continue }
             guard !source.isRemoved else {
                 return (shard.name, QueryError("it has its keys already: merge it instead", .answer(.err)))

@@ -28,7 +28,7 @@ package struct MajorityRecovery {
         let survivor: StatusDocument
         do { survivor = try ClusterStatus.status(of: address, access) } catch { throw .unavailable("\(error)") }
         (self.access, self.survivor, others) = (access, survivor, status.nodes.map(\.name).filter { $0 != survivor.node })
-        try status.requireOneHistory()
+        try status.requireSingleCluster()
         let manual = "see \"A lost majority\" in docs/running.md"
         guard !ClusterDiagnosis(status).withoutMajority.isEmpty else {
             let leaderless = status.shardNames.first { status.leader(of: $0) == nil }
@@ -108,7 +108,7 @@ package struct MajorityRecovery {
 
     /// Waits for the node's report, without a timeout: copying can take any time, and the node does not answer meanwhile.
     private func report() throws(ExitFailure) -> [String] {
-        var progress = PeriodicLine()
+        var progress = ThrottledProgressLine()
         var text: String?
         _ = try Deadline(nil).wait(pollMilliseconds: 50) { () throws(ExitFailure) in
             do throws(QueryError) { text = try ask("REPORT").text ?? "" } catch {

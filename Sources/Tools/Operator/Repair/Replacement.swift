@@ -64,15 +64,15 @@ package struct Replacement {
 
     /// Advice for when the only remaining shards are those that began empty. A shard that is merely slow to begin does so within the wait.
     private func adviceForEmptyShards(_ steps: [(String, Step)], _ status: ClusterStatus) -> String? {
-        let empty = steps.filter { $0.1 == .servesNothing }.map(\.0)
-        guard !empty.isEmpty, steps.allSatisfy({ [.votes, .servesNothing].contains($0.1) }) else { return nil }
+        let empty = steps.filter { $0.1 == .beganEmpty }.map(\.0)
+        guard !empty.isEmpty, steps.allSatisfy({ [.votes, .beganEmpty].contains($0.1) }) else { return nil }
         let problem = "\(node) votes, but \(empty.joined(separator: ", ")) has begun empty, and serves nothing"
         guard !beginsEmptyShards else { return "\(problem): see decree status" }
         return "\(problem): start the node with its former directory, restore a backup, or add --empty to give those keys up"
     }
 
     private func check(_ status: ClusterStatus) throws(ExitFailure) {
-        try status.requireOneHistory()
+        try status.requireSingleCluster()
         guard let answer = status.nodes.first(where: { $0.name == node }) else {
             let names = status.nodes.map(\.name).joined(separator: ", ")
             throw .configuration("there is no node '\(node)': the nodes are \(names)")
@@ -89,7 +89,7 @@ package struct Replacement {
     package enum Step: Hashable {
         case votes
         /// The node votes in a shard that lost all its replicas, and does not serve again yet.
-        case servesNothing
+        case beganEmpty
         /// The directory belonged to a voter, and has lost its promises. It can't become a member again.
         case hasForgotten
         /// The node started with a file that places the shard elsewhere, or that gives the node a different role than it has in the group.
@@ -100,7 +100,7 @@ package struct Replacement {
         case catchesUp(applied: UInt64, of: UInt64)
         /// The configuration in which the node votes is chosen, but some member has not stored that it governs all open slots. If the
         /// leader were lost now, the shard would stop.
-        case comesIntoForce
+        case awaitsConfiguration
         case noLeader
         /// The node does not answer, or does not know the shard yet.
         case noReport
@@ -131,8 +131,8 @@ package struct Replacement {
         }
         if own.role == "stranger", member.isVoter || own.olderCopy != nil { return .hasForgotten }
         if member.isVoter {
-            if view.rangeWaitMilliseconds != nil { return .servesNothing }
-            return view.isConfigurationPending == true || !status.uninformedMembers(view).isEmpty ? .comesIntoForce : .votes
+            if view.rangeWaitMilliseconds != nil { return .beganEmpty }
+            return view.isConfigurationPending == true || !status.uninformedMembers(view).isEmpty ? .awaitsConfiguration : .votes
         }
         return .catchesUp(applied: own.appliedUpTo, of: view.chosenUpTo)
     }
@@ -141,8 +141,8 @@ package struct Replacement {
         switch step {
         case .votes: progress.report("\(node) votes", of: shard)
         case .hasForgotten: break
-        case .servesNothing: progress.report("has begun empty, and serves nothing yet", of: shard)
-        case .comesIntoForce: progress.report("\(node) is being promoted to a voter", of: shard)
+        case .beganEmpty: progress.report("has begun empty, and serves nothing yet", of: shard)
+        case .awaitsConfiguration: progress.report("\(node) is being promoted to a voter", of: shard)
         case .noLeader: progress.report("has no leader at the moment, so this waits for an election", of: shard)
         case .noReport: progress.report("\(node) does not answer, or has yet to learn of this shard", of: shard)
         case .catchesUp(let applied, let chosen):

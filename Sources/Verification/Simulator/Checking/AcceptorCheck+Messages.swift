@@ -4,8 +4,8 @@ import DecreePaxos
 extension AcceptorCheck {
     mutating func record(_ message: Message) {
         switch message {
-        case .accept(let message): record(message.ballot, message.ballotFirst)
-        case .heartbeat(let message): record(message.ballot, message.ballotFirst)
+        case .accept(let message): record(message.ballot, message.ballotFirstSlot)
+        case .heartbeat(let message): record(message.ballot, message.ballotFirstSlot)
         case .prepare(let message):
             guard asked.map({ $0.ballot <= message.ballot }) ?? true else { return }
             asked = (message.ballot, asked.map { $0.ballot == message.ballot ? max($0.from, message.from) : message.from } ?? message.from)
@@ -47,7 +47,7 @@ extension AcceptorCheck {
 
     private mutating func check(_ message: Accept, _ votes: inout Votes) -> String? {
         // The leader's marks are checked like acknowledgements.
-        record(message.ballot, message.ballotFirst)
+        record(message.ballot, message.ballotFirstSlot)
         if message.ballot > promise { return "promises: entries are proposed at \(message.ballot) before it is synced" }
         for (offset, entry) in message.entries.enumerated() {
             if let problem = votes.proposed(SlottedEntry(slot: message.first.advanced(by: offset), entry: entry)) { return problem }

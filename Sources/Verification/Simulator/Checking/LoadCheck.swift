@@ -43,7 +43,7 @@ struct LoadCheck {
         bound("bytes out of order", group.earlyBytes, limits.flightBytesMax)
         // A leader stops at the bound, and may have to recover the same amount again. A replica whose table lags accepts twice as much. One
         // leader's open slots stay in memory alongside what the next leaders send.
-        bound("bytes of the log in memory", group.logBytes, 6 * limits.heldBytesMax + limits.flightBytesMax + message)
+        bound("bytes of the log in memory", group.logBytes, 6 * limits.leaderLogBytesMax + limits.flightBytesMax + message)
         // The last message may exceed the bound.
         bound("bytes on the way to a peer", group.flightBytes, limits.flightBytesMax + message)
         return problem

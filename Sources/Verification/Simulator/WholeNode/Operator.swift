@@ -37,7 +37,7 @@ final class Operator {
                 try insist("merged shards can't be removed") { try removals.blocker(status()) == nil && removals.delay(status()) == nil }
             }
             if case .change(_, .some) = step, whole.isRestored {
-                let members = FirstMembers(from: map, to: whole.plan.maps[whole.epoch + 1])
+                let members = BootstrapGate(from: map, to: whole.plan.maps[whole.epoch + 1])
                 try insist("a restored shard does not begin") { try members.delay(status()) == nil }
             }
             try writeNextMap()

@@ -140,7 +140,7 @@ struct SimulatedFollower {
     }
 
     private static func preparedFlush(_ entry: Entry?) -> TransactionID? {
-        guard case .command(let bytes)? = entry?.content, let mutation = try? SessionCommand(bytes: bytes).mutation, mutation.bringsFlush,
+        guard case .command(let bytes)? = entry?.content, let mutation = try? SessionCommand(bytes: bytes).mutation, mutation.isOrPreparesFlush,
             case .twoPhase(let step) = mutation
         else { return nil }
         return step.id
@@ -169,7 +169,7 @@ struct SimulatedFollower {
         let rewind: Rewind
         do {
             rewind = try Rewind(
-                try FollowedGeneration(manifest, in: Self.directory).shards(environment: environment, path: path), of: cluster, to: point)
+                try BackupGeneration(manifest, in: Self.directory).shards(environment: environment, path: path), of: cluster, to: point)
         } catch let error as ExitFailure where point != .end && error.description.contains(/reaches back only|name a later instant/) {
             // The point is too early: it lies between the times of the snapshots.
             return []

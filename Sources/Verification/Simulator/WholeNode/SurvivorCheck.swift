@@ -35,7 +35,7 @@ struct SurvivorCheck {
     }
 
     private func shards(of manifest: FollowManifest) throws -> [LoggedShard] {
-        try FollowedGeneration(manifest, in: directory).shards(environment: environment) { "\(directory)/\($0).instant" }
+        try BackupGeneration(manifest, in: directory).shards(environment: environment) { "\(directory)/\($0).instant" }
     }
 
     /// Restores the shards to the ends of their logs. Nil if some keys were only in the part of the log that is left out.

@@ -126,7 +126,7 @@ final class NodeProcess {
             shard.release()
         }
         shards[ordinal] = ShardProcess(process: self, ordinal: ordinal)
-        shards[ordinal].aloneSince = shard.now
+        shards[ordinal].earlierProcessesEndedBy = shard.now
         reports.mailbox.discardCompletions(ordinal)
     }
 

@@ -45,13 +45,13 @@ final class ShardProcess {
     /// Set at the end of the process. `process` may be gone from then on.
     var isOver = false
     /// When the replica's previous server ended, in this process or the one before.
-    var aloneSince: Instant?
+    var earlierProcessesEndedBy: Instant?
 
     init(process: NodeProcess, ordinal: Int) {
         self.process = process
         self.ordinal = ordinal
         simulation = process.simulation
-        aloneSince = process.node.lastProcessEndedAt
+        earlierProcessesEndedBy = process.node.lastProcessEndedAt
     }
 
     var description: ShardDescription { simulation.cluster.shards[ordinal] }
@@ -149,7 +149,7 @@ final class ShardProcess {
         let server = ShardServer(
             settings: settings, recovered: stores.ledgerState, appliedUpTo: stores.backgroundReplayLastSlot,
             rolledUpTo: stores.appliedUpToAtOpen,
-            aloneSince: aloneSince, ledger: self, table: self, snapshots: self,
+            earlierProcessesEndedBy: earlierProcessesEndedBy, ledger: self, table: self, snapshots: self,
             procedures: procedures(), network: self, timing: self, client: client,
             elections: process.elections, leases: node.supportedLevel > .v1 ? process.leases : nil, ordinal: ordinal)
         openServer = server

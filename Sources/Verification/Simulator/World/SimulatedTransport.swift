@@ -105,7 +105,7 @@ final class SimulatedTransport {
         sayHello(sender, receiver, perMille: 1000)
         guard sender.codec.supportedLevel(of: receiver.id) >= .v2 else { return }
         if case .pubSub = message {
-            if sender.codec.takesPubSubPackets(receiver.id) { send(.broadcast(message), from: sender, to: receiver.id, byStream: true) }
+            if sender.codec.acceptsPubSubPackets(receiver.id) { send(.broadcast(message), from: sender, to: receiver.id, byStream: true) }
             return
         }
         let bytes = frame(.broadcast(message), from: sender, to: receiver.id)

@@ -42,7 +42,7 @@ struct SimulationLimits {
         group.flightBytesMax = random.pick(isWide ? [8 << 20, 8 << 20, 200_000] : [8 << 20, 8 << 20, 200_000, 40_000])
         group.alpha = random.pick([4096, 4096, 64, 16])
         group.applyingEntriesMax = random.pick([4096, 4096, 64, 8])
-        group.heldBytesMax = group.retainedBytesMax + random.pick([28 << 20, 60_000])
+        group.leaderLogBytesMax = group.retainedBytesMax + random.pick([28 << 20, 60_000])
         checkpointFrames = random.pick([1000, 20, 100])
         shard.queuedProposalsMax = random.pick([8192, 8192, 8, 2])
         shard.readsWaitingAtReplicaMax = random.pick([16384, 16384, 6])

@@ -36,7 +36,7 @@ package enum StoppedReplicaVerification {
     private static func findings(ofRefusal error: StorageError, in directory: String) -> [VerificationFinding] {
         let path = ReplicaDirectory.ledgerPath(directory)
         let refusal = VerificationFinding(.damaged, error.description.hasPrefix(path) ? path : directory, error.description, cause: error)
-        guard error.isOfLedgerPages else { return [refusal] }
+        guard error.isLedgerPageDamage else { return [refusal] }
         let damage = try? LedgerSource(path: path, FileSystem()).pages().withConnection(path) { (log) throws(StorageError) in
             try StoredLog(path: path).damage(in: log)
         }

@@ -110,7 +110,7 @@ package struct StoredLog: Sendable {
                 }
             }
         } catch {
-            guard error.isOfContents else { throw error }
+            guard error.isAboutContents else { throw error }
         }
         try body(page)
     }

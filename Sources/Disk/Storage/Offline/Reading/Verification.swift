@@ -30,7 +30,7 @@ package struct VerificationFinding: Hashable, Sendable, CustomStringConvertible 
     /// Makes a finding from an error. If the error is not about the file's contents (a denied permission, say), the finding is `unchecked`
     /// and has the error's text instead.
     package init(_ severity: Severity, _ path: String, _ line: String, cause error: StorageError) {
-        self.init(error.isOfContents ? severity : .unchecked, path, error.isOfContents ? line : error.description)
+        self.init(error.isAboutContents ? severity : .unchecked, path, error.isAboutContents ? line : error.description)
     }
 
     package var description: String { message.hasPrefix(path) ? message : "\(path): \(message)" }

@@ -10,7 +10,7 @@ struct TableState: Hashable {
     let fileGeneration: UInt64
     var appliedUpTo = Slot.none
     var keyCount: UInt64 = 0
-    var keyCountsOfNonzeroDatabases = OtherDatabases()
+    var keyCountsOfNonzeroDatabases = OtherDatabaseKeyCounts()
     /// How many keys in each Redis database have a TTL. Nil for a file of an older release that is read without an upgrade.
     var countsOfKeysWithTTL: TTLCounts? = TTLCounts()
     var largestRowID: UInt64 = 0
@@ -57,11 +57,11 @@ struct TableState: Hashable {
         guard let owner = ReplicaOwner(row), let incarnation = UInt64(row.text(5), radix: 16), let generation = row.count(6),
             let slot = row.count(7), let keyCount = row.count(8), let largestID = row.count(9)
         else { throw .damagedRow(id: 1, of: "state", in: connection.path) }
-        let others = OtherDatabases(row.text(14))
+        let others = OtherDatabaseKeyCounts(row.text(14))
         let ttlCounts = TTLCounts(row.text(15))
         let state = TableState(
             owner: owner, incarnation: Incarnation(rawValue: incarnation), fileGeneration: generation, appliedUpTo: Slot(slot),
-            keyCount: keyCount, keyCountsOfNonzeroDatabases: others ?? OtherDatabases(),
+            keyCount: keyCount, keyCountsOfNonzeroDatabases: others ?? OtherDatabaseKeyCounts(),
             countsOfKeysWithTTL: row.isNull(15) ? nil : ttlCounts,
             largestRowID: largestID,
             keyRowsChecksum: row.unsigned(10), lastAppliedStamp: Stamp(rawValue: row.unsigned(11)),

@@ -636,7 +636,7 @@ struct AppliedTable: ~Copyable {
             try eventRecorder.tracer?.didApply(command.mutation, outcome, nonRowState.machine, &rows)
             if case .step = command.mutation { return .longCommandStep }
             if case .failed(.takesLong) = outcome { eventRecorder.didApplyLongRead = eventRecorder.areClientsWaiting }
-            if command.mutation.bringsFlush {
+            if command.mutation.isOrPreparesFlush {
                 eventRecorder.queueNoticeOfFlushCommand(in: nonRowState.tableState.owner.shardName, at: slot, stamp, outcome)
             }
             return AppliedCommand(

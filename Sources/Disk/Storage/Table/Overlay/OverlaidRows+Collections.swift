@@ -151,7 +151,7 @@ extension OverlaidRows {
     mutating func putElement(_ value: [UInt8], at place: [UInt8], of collection: UInt64) {
         trackElementChange(at: place, of: collection)
         costMeter.addWriteCost()
-        if FieldExpiry.mayBegin(with: value, at: place) { addExpiryWorkDebt(KeyRemovalCost.costPerHashField) }
+        if FieldExpiry.mayStartTTL(with: value, at: place) { addExpiryWorkDebt(KeyRemovalCost.costPerHashField) }
         memory.subkeyBounds.widenBoundsToInclude(place, of: collection)
         memory.changesSinceLastBatch.put(value, at: place, of: collection)
         elementCache.updateIfCached(value, at: place, of: collection)

@@ -14,7 +14,7 @@ struct OverlaidRows: Rows {
     /// The state that exists only in memory: the unwritten changes, and the totals that include them.
     struct InMemoryState: Sendable {
         fileprivate(set) var keyCount: UInt64
-        fileprivate(set) var otherDatabaseKeyCounts: OtherDatabases
+        fileprivate(set) var otherDatabaseKeyCounts: OtherDatabaseKeyCounts
         fileprivate(set) var ttlCounts: TTLCounts
         fileprivate(set) var largestRowID: UInt64
         /// The sum of all rows' checksums, except those that are not computed yet (`pendingChecksumRows`).
@@ -108,7 +108,7 @@ struct OverlaidRows: Rows {
     }
 
     var count: UInt64 { memory.keyCount }
-    var others: OtherDatabases { memory.otherDatabaseKeyCounts }
+    var others: OtherDatabaseKeyCounts { memory.otherDatabaseKeyCounts }
     var ttlCounts: TTLCounts { memory.ttlCounts }
     var largestID: UInt64 { memory.largestRowID }
     var time: UInt64 { memory.logTimeMilliseconds }
@@ -126,7 +126,7 @@ struct OverlaidRows: Rows {
         return memory.largestRowID
     }
 
-    func mayHaveMade(_ keys: [Key], after id: UInt64) -> Bool {
+    func mayHaveCreated(_ keys: [Key], after id: UInt64) -> Bool {
         memory.recentlyCreatedKeys.mayContain(keys.map(HashedKey.init), after: id, through: largestID)
     }
 
@@ -512,7 +512,7 @@ struct OverlaidRows: Rows {
         memory.rowsHash = 0
         memory.pendingChecksumRows.removeAll()
         memory.keyCount = 0
-        memory.otherDatabaseKeyCounts = OtherDatabases()
+        memory.otherDatabaseKeyCounts = OtherDatabaseKeyCounts()
         memory.ttlCounts = TTLCounts()
         if memory.expiryQueue != nil { memory.expiryQueue = .ofEmptyTable }
     }

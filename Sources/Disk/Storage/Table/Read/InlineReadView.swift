@@ -21,7 +21,7 @@ struct InlineReadView: ReadableRows {
     private static let bytesChargedPerLookUp: Int = 256
 
     var count: UInt64 { rows.pointee.count }
-    var others: OtherDatabases { rows.pointee.others }
+    var others: OtherDatabaseKeyCounts { rows.pointee.others }
     var largestID: UInt64 { rows.pointee.largestID }
     var nextCollection: UInt64 { rows.pointee.nextCollection }
 

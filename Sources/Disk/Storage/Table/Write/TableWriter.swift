@@ -104,7 +104,7 @@ final class TableWriter: Sendable {
     private func releaseMemory(afterBatchOf byteCount: Int) {
         if byteCount >= Self.largeBatchBytes { hadLargeBatchSinceHeapTrim.store(true, ordering: .relaxed) }
         if byteCount < Self.largeBatchBytes / 16, hadLargeBatchSinceHeapTrim.exchange(false, ordering: .relaxed) {
-            FreeMemory.giveBackSoon()
+            FreeMemory.scheduleTrim()
         }
     }
 
@@ -237,7 +237,7 @@ final class TableWriter: Sendable {
             // Force a checkpoint after the last step, since the file gets smaller only at a complete checkpoint. Force one while waiting
             // for a reader too, since its success shows that the reader has left.
             checkpoint(isForced: step != .needsMoreSteps || isLowOnSpace)
-            if step == .finished { FreeMemory.giveBackSoon() } else { scheduleShrinking(isLowOnSpace: isLowOnSpace) }
+            if step == .finished { FreeMemory.scheduleTrim() } else { scheduleShrinking(isLowOnSpace: isLowOnSpace) }
         }
     }
 

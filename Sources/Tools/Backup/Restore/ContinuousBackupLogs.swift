@@ -36,7 +36,7 @@ package struct LogStretch {
 }
 
 /// The logs of the generations of a continuous backup, for the tools that show the past. Generations overlap, and each entry counts once.
-package struct FollowedLogs {
+package struct ContinuousBackupLogs {
     package struct Generation {
         package let cluster: ClusterDescription?
         package let stretches: [LogStretch]
@@ -61,7 +61,7 @@ package struct FollowedLogs {
     /// Warnings for the user about files that end early.
     package private(set) var warnings: [String] = []
     /// The caller must keep this for as long as it reads the logs.
-    package let hold: GenerationHold?
+    package let hold: GenerationReadLock?
     /// The start time of the oldest generation, if that one was skipped.
     private let oldest: UInt64?
 
@@ -72,13 +72,13 @@ package struct FollowedLogs {
         // A snapshot may contain entries from a leader whose clock was ahead.
         let first = all.lastIndex { $0.manifest.since + EntryWriteTimes.clockSkewMillisecondsMax <= time } ?? 0
         oldest = all.prefix(first).first?.manifest.since
-        hold = all.dropFirst(first).first.map { GenerationHold($0.directory) }
+        hold = all.dropFirst(first).first.map { GenerationReadLock($0.directory) }
         var former: FollowManifest?
         for (directory, listed) in all.dropFirst(first) {
             let copy = try GenerationCopy(listed, in: directory, environment: .onRealFileSystem())
             if let shortfall = copy.shortfall { warnings.append("CHANGES ARE MISSING in \(directory): \(shortfall)") }
             if let manifest = copy.manifest {
-                try add(FollowedGeneration(manifest, in: directory), after: exchange(&former, with: manifest))
+                try add(BackupGeneration(manifest, in: directory), after: exchange(&former, with: manifest))
             }
         }
         guard generations.isEmpty else { return }
@@ -103,7 +103,7 @@ package struct FollowedLogs {
         return min(earliest, last.since + EntryWriteTimes.clockSkewMillisecondsMax)
     }
 
-    private mutating func add(_ generation: FollowedGeneration, after former: FollowManifest?) throws {
+    private mutating func add(_ generation: BackupGeneration, after former: FollowManifest?) throws {
         let manifest = generation.manifest
         let stretches = manifest.shards.map { shard in
             let same = former?.shards.first { $0.name == shard.name && $0.genesis == shard.genesis && $0.end >= shard.slot }

@@ -2,7 +2,7 @@ import DecreeClusterFile
 import DecreeHashing
 
 /// A source's hash slots in a Redis Cluster, and the other primaries, parsed from `CLUSTER NODES`.
-struct SlotShare: Codable, Hashable {
+struct SlotOwnership: Codable, Hashable {
     struct Primary: Codable, Hashable {
         let address: String
         let slots: [ClosedRange<Int>]

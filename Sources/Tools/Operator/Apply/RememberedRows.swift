@@ -3,7 +3,7 @@ import DecreePaxos
 package import DecreeSharding
 
 /// Adds to an operator's cluster file what only the running cluster knows (`ClusterRows.remembered`).
-package enum FileMemory {
+package enum RememberedRows {
     /// Returns the file with those rows. It is idempotent: the result is the same if the cluster already runs with it.
     package static func add(of running: ClusterDescription, to file: ParsedFile, name: String) throws(ExitFailure) -> ParsedFile {
         var rows = file.rows

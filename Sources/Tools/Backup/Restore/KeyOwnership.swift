@@ -5,7 +5,7 @@ package import DecreeShardState
 package import DecreeSharding
 
 /// Which table has the valid rows for each key range, even in the middle of a split or a merge.
-package struct KeyHolders {
+package struct KeyOwnership {
     /// The key ranges of each table, by shard name.
     package private(set) var ranges: [String: [KeyBounds]]
     /// The shards whose tables still claim keys that a later owner has already received.
@@ -96,7 +96,7 @@ package struct KeyHolders {
     /// Whether the tables and the cluster file know of the same removed shards. A table remembers each shard that it exchanged keys with.
     /// If the file did not, a new shard could reuse that name, and would receive no keys.
     func agreeOnRemovedShards(with cluster: ClusterDescription) -> Bool {
-        let others = Set<UInt32>((cluster.shards + cluster.removedShards.filter(\.isCalledOff)).map(\.id.rawValue))
+        let others = Set<UInt32>((cluster.shards + cluster.removedShards.filter(\.isSplitCancelled)).map(\.id.rawValue))
         func links(_ transfers: KeyTransfers) -> [KeyTransfer.Link: KeyBounds] {
             Dictionary(transfers.all.map { ($0.link, $0.keys) }) { $1 }.filter { link, _ in
                 switch link {

@@ -6,12 +6,12 @@ import DecreeSharding
 package import DecreeStorage
 
 /// One generation of `decree backup --follow`, as a restore reads it.
-package struct FollowedGeneration: Sendable {
+package struct BackupGeneration: Sendable {
     package let directory: String
     let manifest: FollowManifest
     /// Notes for the operator about how this generation was chosen.
     private(set) var notes: [String] = []
-    private(set) var hold: GenerationHold?
+    private(set) var hold: GenerationReadLock?
 
     package init(_ manifest: FollowManifest, in directory: String) {
         self.manifest = manifest
@@ -20,7 +20,7 @@ package struct FollowedGeneration: Sendable {
 
     /// Finds the newest generation in the follower's directory that reaches the point. Nil if `path` is not such a directory. With
     /// `salvages`, a damaged log or a truncated snapshot is tolerated.
-    static func find(_ point: RestorePoint, in path: String, salvages: Bool = false) throws -> FollowedGeneration? {
+    static func find(_ point: RestorePoint, in path: String, salvages: Bool = false) throws -> BackupGeneration? {
         // In a copy of a running follower's directory, a truncated snapshot is normal, and the previous generation is complete.
         if salvages, let whole = try? find(point, in: path) { return whole }
         let listed = try FollowManifest.all(inCopy: path)
@@ -29,16 +29,16 @@ package struct FollowedGeneration: Sendable {
             guard let first = unlisted.first else { return nil }
             throw ExitFailure.configuration("\(first) has no complete restore point: wait for the follower, or copy its directory again")
         }
-        var all: [FollowedGeneration] = []
+        var all: [BackupGeneration] = []
         var notes: [String] = []
         for (directory, manifest) in listed.reversed() {
             if point == .end, all.contains(where: { notes.isEmpty || $0.manifest.until >= manifest.until }) { break }
             // Skip the logs of other generations: reading them takes time, and the follower may delete them meanwhile.
             guard manifest.mayReach(point) else {
-                all.insert(FollowedGeneration(manifest, in: directory), at: 0)
+                all.insert(BackupGeneration(manifest, in: directory), at: 0)
                 continue
             }
-            let hold = GenerationHold(directory)
+            let hold = GenerationReadLock(directory)
             let rounds = RoundFiles(in: directory, StorageEnvironment.onRealFileSystem().fileSystem)
             if point == .end, !salvages, let damaged = try rounds.damagedPaths(after: manifest.round ?? 0).first {
                 throw ExitFailure.inputOutput(
@@ -46,7 +46,7 @@ package struct FollowedGeneration: Sendable {
             }
             let copy = try GenerationCopy(manifest, in: directory, environment: .onRealFileSystem(), salvages: salvages)
             if let held = copy.manifest {
-                all.insert(FollowedGeneration(held, in: directory), at: 0)
+                all.insert(BackupGeneration(held, in: directory), at: 0)
                 all[0].hold = hold
             }
             guard let shortfall = copy.shortfall else { continue }
@@ -74,7 +74,7 @@ package struct FollowedGeneration: Sendable {
         return found
     }
 
-    private static func choose(_ point: RestorePoint, among all: [FollowedGeneration], in path: String) throws -> FollowedGeneration {
+    private static func choose(_ point: RestorePoint, among all: [BackupGeneration], in path: String) throws -> BackupGeneration {
         let reaching = try all.filter { try $0.reaches(point) }
         let flushing = try reaching.filter { try $0.entry(at: point)?.row.entry.flush != nil }
         if case let candidates = flushing.isEmpty ? reaching : flushing, var newest = candidates.last {

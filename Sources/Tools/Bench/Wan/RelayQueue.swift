@@ -1,7 +1,7 @@
 import DequeModule
 
 /// A queue of data in flight in one direction. Parcels arrive in the order in which they were sent, each at its own due time.
-package struct RelayLine {
+package struct RelayQueue {
     package struct Parcel: Hashable {
         package var due: UInt64
         package var bytes: [UInt8]

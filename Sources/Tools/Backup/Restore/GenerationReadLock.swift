@@ -2,7 +2,7 @@ import Glibc
 
 /// A shared lock on a generation's directory. It keeps `decree backup --follow` from deleting that generation, and all later ones, while a
 /// tool reads them.
-package final class GenerationHold: Sendable {
+package final class GenerationReadLock: Sendable {
     private let descriptor: Int32
 
     /// If the lock can't be taken, the reader continues without it.

@@ -1,7 +1,7 @@
 package import DecreePaxos
 
 /// Backoff for reopening a replica whose table keeps failing. Each reopening may read the whole table, or fetch a snapshot.
-package struct ReopeningPace {
+package struct ReopeningBackoff {
     /// How many reopenings have no delay. Someone in the `sqlite3` shell may change a table a few times in a row.
     private static let undelayedCount = 3
     private static let firstDelay = TimeSpan.milliseconds(250)

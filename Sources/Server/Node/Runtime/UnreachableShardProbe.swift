@@ -7,7 +7,7 @@ import NIOCore
 
 /// Finds the shards that do not answer this node, for the Sentinel and the status. As in `Readiness`, a test read decides, but only for
 /// shards in doubt, since reads would keep idle shards awake. Confined to the transport's event loop.
-final class ShardGaps {
+final class UnreachableShardProbe {
     private static let interval: TimeAmount = .seconds(1)
 
     private struct LoopState {

@@ -1,7 +1,7 @@
 import Foundation
 
 /// Prints a line of progress every two seconds at most, and only if it has changed.
-package struct PeriodicLine {
+package struct ThrottledProgressLine {
     private var last: (line: String, time: ContinuousClock.Instant) = ("", .now)
 
     package init() {}

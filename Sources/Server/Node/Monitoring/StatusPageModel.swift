@@ -1,7 +1,7 @@
 import DecreeStatus
 
 /// The status page's model, served as `/cluster.json`: datacenters are columns, and shards are rows.
-struct ClusterPicture: Codable, Hashable, Sendable {
+struct StatusPageModel: Codable, Hashable, Sendable {
     struct Node: Codable, Hashable, Sendable {
         var name: String
         var datacenter: String
@@ -50,7 +50,7 @@ struct ClusterPicture: Codable, Hashable, Sendable {
     var totals: [String]
 }
 
-extension ClusterPicture {
+extension StatusPageModel {
     /// `downSince` and `traffic` are keyed by node name.
     init(_ status: ClusterStatus, seenFrom node: String, downSince: [String: String], traffic: [String: NodeTraffic]) {
         cluster = status.cluster

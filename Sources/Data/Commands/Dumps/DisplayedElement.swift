@@ -1,7 +1,7 @@
 package import DecreeRows
 
 /// An element of a collection, decoded for display to a user.
-package enum ShownElement: Hashable {
+package enum DisplayedElement: Hashable {
     case field(Bytes, value: Bytes)
     case fieldExpiry(Bytes, time: UInt64)
     /// A member of a set, or an element of a list.

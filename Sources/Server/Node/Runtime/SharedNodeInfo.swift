@@ -3,7 +3,7 @@ import DecreeStatus
 import Synchronization
 
 /// State that other parts of a node publish for its status and its HTTP port. Thread-safe.
-final class NodeFacts: Sendable {
+final class SharedNodeInfo: Sendable {
     /// A random ID for this start of the node: 40 hexadecimal digits.
     let runID: String = (0..<40).map { _ in String(Int.random(in: 0..<16), radix: 16) }.joined()
     private let newestBackup = Mutex<UInt64?>(nil)

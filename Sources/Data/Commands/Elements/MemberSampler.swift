@@ -5,7 +5,7 @@ import DecreeRows
 ///
 /// It uses rejection sampling: it picks a random window of hashes, wide enough for a few members, and a random position out of more
 /// positions than the window has members. If the position is empty, it retries. So hash spacing does not bias the choice.
-struct MemberDraw {
+struct MemberSampler {
     private static let readPerBatchMax: UInt64 = 256
     private static let expected: UInt64 = 8
     private static let positions: Int = 32
@@ -54,7 +54,7 @@ struct MemberDraw {
         guard count <= Outcome.bytesMax / 16 else { return nil }
         var budget = context.budget
         // Read all members once, since each draw would otherwise read dozens.
-        if context.rules >= .fifth, isMuch(count) { few = try all(from: rows, toDraw: count, budget) }
+        if context.rules >= .fifth, isLargeFraction(count) { few = try all(from: rows, toDraw: count, budget) }
         var drawn: [Element] = []
         var byteCount = 0
         while drawn.count < count, let element = try next(from: rows) {
@@ -71,7 +71,7 @@ struct MemberDraw {
         let count = min(max(count, 0), Int(clamping: collection.count) - due.count)
         guard count <= Outcome.bytesMax / 16 else { return nil }
         var budget = context.budget
-        if readsAll || isMuch(count) {
+        if readsAll || isLargeFraction(count) {
             var all = try all(from: rows, toDraw: count, budget)
             if count >= all.count { return all }
             for index in 0..<count { all.swapAt(index, index + random.number(below: all.count - index)) }
@@ -87,7 +87,7 @@ struct MemberDraw {
         return drawn
     }
 
-    private func isMuch(_ count: Int) -> Bool { count > Int(clamping: collection.count / 4) }
+    private func isLargeFraction(_ count: Int) -> Bool { count > Int(clamping: collection.count / 4) }
 
     private func trimmed(_ element: Element) -> Element { withValues ? element : Element(subkey: element.subkey, value: []) }
 

@@ -4,11 +4,11 @@ import DecreeRows
 import DecreeSharding
 
 /// Removes an import's markers, held times and claim from the cluster. Each step is idempotent.
-struct ImportEnding {
+struct ImportCleanup {
     let target: ImportTarget
 
     /// Completes the writer's import. Returns the primaries of the source's Redis Cluster that are not cut over yet.
-    func finish(_ writer: ImportWriter) throws -> [SlotShare.Primary] {
+    func finish(_ writer: ImportWriter) throws -> [SlotOwnership.Primary] {
         let claims = try ImportClaims(target, key: writer.state.claimsKey)
         if writer.state.phase != .finished {
             if writer.state.phase == .writing { try writer.verifyMarkers() }
@@ -63,7 +63,7 @@ struct ImportEnding {
         if let other = others.first(where: { $0.slots == nil || $0.band != band }) {
             throw ExitFailure.unavailable("the TTLs can't be told from those of the import of \(other.source): end that one first")
         }
-        var progress = PeriodicLine()
+        var progress = ThrottledProgressLine()
         try TimeRelease(target: target, band: band, others: others, includesFields: includesFields).run(list) {
             progress.print("has looked at the TTLs of \(counted($0, "key"))")
         }

@@ -1,6 +1,6 @@
 /// Grows the page size while a script continues one `SCAN`. Each page depends on the previous one, and costs a round trip to the table or
 /// to another node. `COUNT` is only a hint, as in Redis.
-struct ScanPace {
+struct ScanPageSizer {
     /// The number of first pages that have the requested size.
     private static let freePageCount: Int = 8
     /// Scripts pass a page to `unpack`, which takes fewer than 8,000 values.

@@ -4,7 +4,7 @@ package import DecreeStatus
 
 /// Delays a new map until the shards that it moves to other nodes have bootstrapped. A group takes the map's nodes as its first members. It
 /// would never bootstrap with an empty replica next to restored ones, or with a replica on another node.
-package struct FirstMembers {
+package struct BootstrapGate {
     private let running: ClusterDescription
     private let moves: [(shard: ShardDescription, leaving: [String])]
 
