@@ -70,7 +70,7 @@ extension ClusterDescription {
         let nextShards = Dictionary(uniqueKeysWithValues: next.shards.map { ($0.id, $0) })
         for shard in shards where nextShards[shard.id]?.source != shard.source || nextShards[shard.id]?.keys.lower != shard.keys.lower {
             return
-                "it takes back the split that made \(shard.name): keep that shard, its first key and its from:, as DECREE CONFIG shows them; removed: true calls a split off, and into: merges"
+                "it takes back the split that made \(shard.name): keep that shard, its first key and its from:, as DECREE CONFIG shows them; removed: true cancels a split, and into: merges"
         }
         // This cluster may be several splits behind. Each shard comes after its source.
         var origins = Dictionary(uniqueKeysWithValues: shards.map { ($0.id, $0) })

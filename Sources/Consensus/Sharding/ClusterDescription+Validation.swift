@@ -103,7 +103,7 @@ extension ClusterDescription {
     /// Checks that a shard's source precedes it. A scan visits the shards in key order, so it still finds keys that move to a later shard.
     private func validateSource(of shard: ShardDescription, _ field: String) throws(ClusterProblem) {
         guard let id = shard.source else { return }
-        guard !shard.isAdded else { throw ClusterProblem(field: "added", text: "\(shard.name) has from:, so it can't stand here") }
+        guard !shard.isAdded else { throw ClusterProblem(field: "added", text: "\(shard.name) has from:, so it can't be listed here") }
         guard let source = history[id], history.precedes(source, shard) else {
             throw ClusterProblem(
                 field: field + ".from", text: "name the shard that has had these keys: one whose keys come before '\(shard.keys.text)'")

@@ -19,7 +19,7 @@ extension KeyRange {
             case .starInside(let text): "'\(text)' has a * that is not at its end: write \\x2a for a literal one"
             case .ambiguous(let text): "'\(text)' can be read in two ways: write \\x2e for a literal dot beside '..'"
             case .empty(let text): "'\(text)' holds no key: what stands before '..' must sort before what stands after it"
-            case .badEscape(let text): "'\(text)' has a \\ that two hexadecimal digits do not follow as in \\x2a"
+            case .badEscape(let text): "'\(text)' has a \\ that does not begin an escape such as \\x2a"
             }
         }
     }

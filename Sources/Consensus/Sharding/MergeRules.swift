@@ -56,11 +56,11 @@ struct MergeRules {
         for shard in cluster.shards + cluster.removedShards {
             let keeping = "keep its line as DECREE CONFIG shows it"
             guard let line = next.lines[shard.id], line.source == shard.source else {
-                return "it forgets where the keys of \(shard.name) have been: \(keeping)"
+                return "it no longer records where the keys of \(shard.name) have been: \(keeping)"
             }
             if shard.isRemoved, !line.isRemoved || line.target != shard.target { return "it brings \(shard.name) back: \(keeping)" }
             if shard.target != nil, line.target != shard.target || !line.keys.hasSameKeys(as: shard.keys) {
-                return "it takes back the merge of \(shard.name): \(keeping), and split the merged shard instead"
+                return "it undoes the merge of \(shard.name): \(keeping), and split the merged shard instead"
             }
             guard !line.isSplitCancelled, !next.history.firstRange(of: line).hasSameKeys(as: history.firstRange(of: shard)) else { continue }
             return

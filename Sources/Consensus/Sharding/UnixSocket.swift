@@ -20,7 +20,7 @@ package struct UnixSocket: Hashable, Sendable {
     package static func mode(_ text: String) -> UInt32? { UInt32(text, radix: 8).flatMap { 0o600...0o777 ~= $0 ? $0 : nil } }
 
     package static func problem(withMode text: String) -> String? {
-        mode(text) == nil ? "'\(text)' is no octal mode from 600 to 777, as in 660" : nil
+        mode(text) == nil ? "'\(text)' is not an octal mode from 600 to 777, as in 660" : nil
     }
 
     package static func problem(withPath path: String) -> String? {

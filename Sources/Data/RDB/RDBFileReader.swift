@@ -62,7 +62,7 @@ package struct RDBFileReader {
         let header = source.byteCount < 9 ? [] : Bytes(try reader.take(9))
         isValkey = header.first == UInt8(ascii: "V")
         guard Self.isStart(header), let version = Int(String(decoding: header.dropFirst(isValkey ? 6 : 5), as: UTF8.self)) else {
-            throw RDBFileProblem(text: "is no RDB file: it begins with neither REDIS nor VALKEY and a version")
+            throw RDBFileProblem(text: "is not an RDB file: it begins with neither REDIS nor VALKEY and a version")
         }
         self.version = version
     }
@@ -116,7 +116,7 @@ package struct RDBFileReader {
             case .function: return .library(try reader.text())
             case .earlyFunction: throw RDBFileProblem(text: "has functions of a release candidate of Redis 7.0: delete them there")
             case .vendorSpecific:
-                let text = isValkey ? "was saved during a migration of slots: wait for its end" : "has a module's data about keys"
+                let text = isValkey ? "was saved during a slot migration: wait until it ends" : "has a module's data about keys"
                 throw RDBFileProblem(text: text + ", and save it again")
             case nil:
                 guard let type = RDBType(rawValue: byte), isValkey || type != .valkeyHashWithTimes else {
@@ -132,6 +132,6 @@ package struct RDBFileReader {
     private func problem(_ error: any Error) -> any Error {
         guard error is RequestError else { return error }
         guard reader.didReadPastEnd else { return RDBFileProblem(text: "is damaged before byte \(offset). Take another copy") }
-        return RDBFileProblem(text: "is cut off or damaged: what begins before byte \(offset) reaches past its end. Take another copy")
+        return RDBFileProblem(text: "is cut off or damaged: a record that begins before byte \(offset) reaches past its end. Take another copy")
     }
 }

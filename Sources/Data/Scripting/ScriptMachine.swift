@@ -123,7 +123,7 @@ final class ScriptMachine {
     }
 
     private static func at(_ owner: UnsafeMutableRawPointer?) -> ScriptMachine {
-        guard let owner else { fatalError("invariant violated: Lua knows whose it is") }
+        guard let owner else { fatalError("invariant violated: a Lua callback has its owner") }
         return Unmanaged<ScriptMachine>.fromOpaque(owner).takeUnretainedValue()
     }
 

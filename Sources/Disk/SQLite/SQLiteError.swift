@@ -35,7 +35,7 @@ struct SQLiteError: CustomStringConvertible {
             switch code {
             case Self.pageMismatch: "a page does not match its sum"
             case Self.indexMismatch: "its -shm does not match its -wal, and is made again when the file is next opened"
-            case Self.unsupportedCall: "this system's SQLite \(SQLiteLibrary.version) uses its files in a way that this decree does not know"
+            case Self.unsupportedCall: "this system's SQLite \(SQLiteLibrary.version) uses its files in a way that this decree does not support"
             default: message
             }
     }

@@ -59,7 +59,7 @@ package struct Authority: Sendable {
     func names(in shown: [NIOSSLCertificate]) async -> Result<[String], EncryptionProblem> {
         let chain = shown.compactMap(Certificate.init)
         guard let leaf = chain.first, chain.count == shown.count else {
-            return .failure(EncryptionProblem(shown.isEmpty ? "it shows no certificate" : "its certificate \(Certificate.unreadable)"))
+            return .failure(EncryptionProblem(shown.isEmpty ? "it presents no certificate" : "its certificate \(Certificate.unreadable)"))
         }
         var verifier = Verifier<AnyPolicy>(rootCertificates: CertificateStore(roots)) {
             AnyPolicy {
@@ -107,7 +107,7 @@ package struct Authority: Sendable {
             }
             let known = RFC5280Policy().verifyingCriticalExtensions + TLSExtensionsPolicy().verifyingCriticalExtensions
             if let unknown = certificate.extensions.first(where: { $0.critical && !known.contains($0.oid) }) {
-                return "\(name) has the critical extension \(unknown.oid), which nodes do not know: issue it without that mark"
+                return "\(name) has the critical extension \(unknown.oid), which nodes do not know: reissue it with that extension not marked critical"
             }
         }
         return "\(own) \(otherwise)"

@@ -90,7 +90,7 @@ final class HTTPConnection: ChannelInboundHandler {
         let context = NIOLoopBound(context, eventLoop: context.eventLoop)
         respond(String(path)).hop(to: context.value.eventLoop).assumeIsolated().whenComplete { [self] result in
             guard context.value.channel.isActive, !isEnding else { return }
-            let answer = (try? result.get()) ?? .line("this went wrong here: the log of the node may say why", status: 500)
+            let answer = (try? result.get()) ?? .line("internal error: the node's log may say why", status: 500)
             write(answer, context.value, hasBody: request.method == .GET, isLast: !request.isKeepAlive)
         }
     }

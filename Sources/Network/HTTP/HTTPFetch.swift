@@ -71,7 +71,7 @@ private final class DocumentReader: ChannelInboundHandler {
         }
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { fail("does not answer as a node does") }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { fail("does not answer like a Decree node") }
 
     func channelInactive(context: ChannelHandlerContext) { fail("closed the connection") }
 

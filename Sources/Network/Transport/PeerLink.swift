@@ -153,7 +153,7 @@ final class PeerLink {
         reachability?.lost()
         guard !isRefused else { return }
         isRefused = true
-        counts.log("\(name): this machine sends no datagrams there (\(String(cString: strerror(error)))); everything goes by TCP")
+        counts.log("\(name): this machine can't send datagrams there (\(String(cString: strerror(error)))); everything goes by TCP")
     }
 
     func tick(at now: NIODeadline) {

@@ -30,7 +30,7 @@ extension PeerTransport {
             return nil
         }
         guard let sender = SealedDatagram.sender(of: datagram), Int(sender) < links.count, let link = links[Int(sender)] else {
-            counts.drop(.unknownSender, "dropped an encrypted datagram of an unknown sender")
+            counts.drop(.unknownSender, "dropped an encrypted datagram from an unknown sender")
             return nil
         }
         do throws(DatagramOpener.Refusal) { return try link.open(datagram) } catch {
@@ -38,7 +38,7 @@ extension PeerTransport {
             // This happens whenever a node restarts.
             case .unknownKey: counts.value.dropped[.unknownKey, default: 0] += 1
             case .forged: counts.drop(.forged, "dropped a datagram that does not come from \(names[Int(sender)]), though it says so")
-            case .replayed: counts.drop(.replayed, "dropped a datagram of \(names[Int(sender)]) that has come before")
+            case .replayed: counts.drop(.replayed, "dropped a datagram of \(names[Int(sender)]) that was already received")
             }
             return nil
         }

@@ -32,7 +32,7 @@ extension ClusterFile {
         let text = try fields.optionalText("users")
         let path = try fields.optionalText("users-file")
         guard let text else { return path.map { .file($0) } }
-        guard path == nil else { throw fields.problem("users-file", "users stand in this file already: keep one of the two") }
+        guard path == nil else { throw fields.problem("users-file", "this file already has users: keep one of the two") }
         // In YAML, " #" begins a comment, unless it is inside quotes or a block scalar.
         let style = fields.style(of: "users")
         guard style != .plain || text.contains("\n") else {

@@ -59,7 +59,7 @@ package enum ClusterFile {
         let replicas = try fields.number("replicas", within: 1...ClusterDescription.replicasMax)
         var shards: [ShardDescription] = []
         guard nodes.isEmpty || nodes.contains(where: { !$0.isDrained }) else {
-            throw fields.problem("nodes", "every node is drained: take drained: out of a node's line")
+            throw fields.problem("nodes", "every node is drained: remove drained: from a node's line")
         }
         var placement = ReplicaPlacement(nodes.filter { !$0.isDrained })
         // A name may belong to a node that was removed since.

@@ -28,7 +28,7 @@ package struct InvisibleCharacters {
         lines.indices.compactMap { index in
             let line = lines[index].replacing("\t", with: " ")
             guard line.first(where: { $0 != " " }) != "#", let names = Self.names(in: line) else { return nil }
-            return finding(at: index, "has \(names), which a name, path or password takes in: delete it unless you mean it")
+            return finding(at: index, "has \(names), which would become part of a name, path or password: delete it unless you mean it")
         }
     }
 

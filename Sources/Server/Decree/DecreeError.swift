@@ -51,7 +51,7 @@ public struct DecreeError: Error, Hashable, Sendable, CustomStringConvertible {
         case .deferred: self.init(.indeterminate, "the command waits in the shard's log")
         case .answersTooLarge: self.init(.refused, "the answers of this transaction are too large: nothing has happened")
         case .tooMuchWork: self.init(.refused, "this transaction would hold up a shard for too long: nothing has happened")
-        case .wrongKind: self.init(.refused, "the key has another kind of value")
+        case .wrongKind: self.init(.refused, "the key holds another type of value")
         case .notAnInteger, .overflow, .valueTooLarge, .notADecimal, .notFinite, .noSuchKey, .comparisonTooLarge, .noLibrary,
             .libraryExists,
             .functionExists, .fieldNotAnInteger, .fieldNotADecimal, .scoreNotANumber, .scoresNotNumbers, .indexOutOfRange, .noGroup,

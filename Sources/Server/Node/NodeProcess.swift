@@ -41,7 +41,7 @@ package enum NodeProcess {
                 log.notice("starts again with new settings")
                 await node.stop()
             case .recover:
-                log.warning("stops, to recover without the other nodes")
+                log.warning("stopping, to recover without the other nodes")
                 await node.stop()
                 do throws(ExitFailure) {
                     let lines: [String] = try NodeRecovery(configurationPath: configurationPath, nodeName: nodeName, directory: directory)

@@ -52,7 +52,7 @@ package struct HeldReplicas: Sendable {
         // An empty replica would not know which keys the shard gave away or received.
         let hasMovedKeys = cluster.history.stretches.contains { $0.holders.count > 1 && $0.holders.contains(shard.id) }
         return cause + StorageError.rescueAdvice(forReplica: "\(directory)/\(name)")
-            + (hasMovedKeys ? "" : " (to begin the shard again without its keys, delete \(folder)/\(name) instead)")
+            + (hasMovedKeys ? "" : " (to recreate the shard without its keys, delete \(folder)/\(name) instead)")
     }
 
     private func placedShards(at nodeName: String?) -> [String] {

@@ -47,7 +47,7 @@ package struct RangeCheck {
         if let text = contradiction(ofMerge: shard, transfers) { return text }
         for transfer in transfers.all where transfer.hasLeft && transfer.link != transfers.merge?.link {
             if let receiver = cluster.removedShards.first(where: { $0.isSplitCancelled && $0.id.rawValue == transfer.receiver }) {
-                return "\(receiver.name) has got keys from \(shard.name), so its split can't be called off: write both lines as they were"
+                return "\(receiver.name) received keys from \(shard.name), so its split can't be called off: write both lines as they were"
             }
             guard let receiver = cluster.shards.first(where: { $0.id.rawValue == transfer.receiver }) else { continue }
             if !hasOwned(transfer.keys, shard, transfers) {
@@ -67,7 +67,7 @@ package struct RangeCheck {
         switch (own.isFirstRange, own.stage >= .handedOver) {
         case (true, true) where shard.source != nil:
             return
-                "\(shard.name) has had its keys from its beginning, and can't get them from another shard: remove its from: in the cluster file"
+                "\(shard.name) has had its keys from the start, and can't get them from another shard: remove its from: in the cluster file"
         case (false, false) where shard.source == nil:
             return "\(shard.name) is getting its keys from another shard, and the cluster file does not say so: put its from: back"
         case (false, true) where own.keys.lower != firstKey || !own.keys.contains(KeyBounds(lower: firstKey, upper: shard.keys.upper)):
@@ -80,7 +80,7 @@ package struct RangeCheck {
     private func contradiction(ofMerge shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
         guard let merge = transfers.merge, merge.hasLeft, let target = shard.target else { return nil }
         guard merge.link != .mergeInto(target.rawValue) || merge.keys != KeyBounds(shard.keys) else { return nil }
-        return "\(shard.name) has been merged with other keys or into another shard than the cluster file says: write its former line again"
+        return "\(shard.name) has been merged with other keys or into another shard than the cluster file says: restore its former line"
     }
 
     private func hasOwned(_ keys: KeyBounds, _ shard: ShardDescription, _ transfers: KeyTransfers) -> Bool {
@@ -92,7 +92,7 @@ package struct RangeCheck {
     private func rangeMismatchMessage(of shard: ShardDescription, than keys: KeyBounds) -> String {
         let text = KeyRange.text(from: keys.lower, to: keys.upper)
         return
-            "a split has given \(shard.name) the keys '\(text)', and the cluster file says '\(shard.keys.text)': write its former range again"
+            "a split has given \(shard.name) the keys '\(text)', and the cluster file says '\(shard.keys.text)': restore its former range"
     }
 
     private func keyOutOfRange(of shard: ShardDescription, _ stored: StoredKeyLookup) throws(StorageError) -> String? {

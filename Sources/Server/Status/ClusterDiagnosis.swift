@@ -297,7 +297,7 @@ package struct ClusterDiagnosis {
                     stopsShard ? .failure : .warning, "\(name(node)) checks its \(replica) of \(names)\(progress.map { ": \($0)" } ?? "").",
                     progress?.hasPrefix("it waits") == true
                         ? "Remove that cause. The node goes on by itself."
-                        : "Wait for that. It does so once after an upgrade, and if a file was not as written: its log then names the damage."
+                        : "Wait for the check. It runs once after an upgrade, and when a file is damaged: its log then names the damage."
                 )
             case .stuckTable(let node, let stopsShard):
                 (
@@ -386,7 +386,7 @@ package struct ClusterDiagnosis {
             findings.append(
                 ClusterFinding(
                     weight: .warning, text: "The disk of \(Self.name(of: node)) has less room than its reserve.",
-                    advice: "Make room there. Deletes are still accepted; writes go on by themselves once there is room."))
+                    advice: "Free space there. Deletes are still accepted; writes resume once there is space."))
         }
         if let disk = ClusterFinding.slowDisk(of: Self.name(of: node), document) { findings.append(disk) }
         if let clients = ClusterFinding.manyClients(at: Self.name(of: node), document) { findings.append(clients) }
@@ -397,7 +397,7 @@ package struct ClusterDiagnosis {
                 ClusterFinding(
                     weight: .warning, text: "Not everything passes between \(Self.name(of: node)) and its peer: \(way).",
                     advice: peer.path == "down" && document.transport.dropped["foreignCluster", default: 0] > 0
-                        ? "They may have other shards in their files. A new node needs those of DECREE CONFIG, with its line added:, or --join."
+                        ? "They may have other shards in their files. A new node needs those of DECREE CONFIG, including its added: line, or --join."
                         : "The nodes can't tell why. Check that the peer port is open for UDP and TCP, in both directions. "
                             + "If it is, the network may drop large packets: try ping -M do -s 1472, and lower the MTU if that fails."))
         }

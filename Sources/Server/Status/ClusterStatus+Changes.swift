@@ -38,7 +38,7 @@ extension ClusterStatus {
                 ))
         }
         let parts = [
-            map.change.map { "A change is under way: \($0)." }, steps.isEmpty ? nil : "Still to do: \(steps.joined(separator: "; ")).",
+            map.change.map { "A change is in progress: \($0)." }, steps.isEmpty ? nil : "Still to do: \(steps.joined(separator: "; ")).",
         ].compactMap(\.self)
         if !parts.isEmpty {
             findings.append(.init(weight: .passing, text: parts.joined(separator: " "), advice: "Run decree apply, unless it is running."))

@@ -20,7 +20,7 @@ extension ClusterStatus {
         return all.shortages(of: all.shardNames).map {
             ClusterFinding(
                 weight: .warning, text: $0 + ".",
-                advice: "Make room there. A replica that waits then catches up by itself. Run a backup that has failed again.")
+                advice: "Free space there. A waiting replica then catches up by itself. Rerun any failed backup.")
         }
     }
 }

@@ -34,7 +34,7 @@ struct LeadershipFindings {
             weight: .passing,
             text:
                 "The preferred leader of \(shards { $0.handoverDelaySeconds != nil }) has not kept its leadership, and waits \(seconds) s.",
-            advice: "It gets it back by itself, and at once after its restart.")
+            advice: "It regains leadership by itself, or immediately after its restart.")
     }
 
     private var longTimeouts: ClusterFinding? {

@@ -84,11 +84,11 @@ package enum NoticeText {
         func text(_ refusal: ReplacementRefusal) -> String {
             switch refusal {
             case .doesNotLead: "this replica does not lead, or not yet"
-            case .isNotOtherMember: "it is no other member of this group"
+            case .isNotOtherMember: "it is not another member of this group"
             case .hasNoNewcomer: "no new directory of it has been heard of: start it with an empty one first, and keep the former one"
             case .mayBeAlive: "the member that it would replace may be alive: ask again once it has been silent for a while"
             case .isTooOld(let level): "its release does not know feature level \(level): upgrade it to \(level.release) first"
-            case .changeInFlight: "another change of members is under way"
+            case .changeInFlight: "another change of members is in progress"
             case .slotWindowIsFull: "too many slots are open: ask again"
             case .tooManyWitnesses: "the witnesses alone would be a majority"
             case .levelIsTooLow: "some member runs an older release: upgrade all nodes first"

@@ -156,7 +156,7 @@ package final class NodeClient: Sendable {
                 "\(address): \(reason)",
                 channelError.map { "\($0)".contains(/CERTIFICATE|UNKNOWN_CA|DECRYPT_ERROR/) } == true ? .certificateRefused : .disconnected)
         case .malformed(let reply): QueryError("\(address) answers '\(reply.start)': is it a Decree node?")
-        case .tooLarge: QueryError("\(address) sends too much")
+        case .tooLarge: QueryError("\(address) sent a reply that is too large")
         }
     }
 
@@ -215,7 +215,7 @@ package final class NodeClient: Sendable {
         case ChannelError.connectTimeout: return "no answer in time"
         // The library identifies TLS alerts only in its error texts.
         case _ where "\(error)".contains("CERTIFICATE_REQUIRED"):
-            return "the node lets only certified clients in: name a certificate with --certificate; decree certificates --client makes one"
+            return "the node requires a client certificate: name a certificate with --certificate; decree certificates --client makes one"
         case _ where ["ALERT_UNKNOWN_CA", "ALERT_CERTIFICATE_", "ALERT_DECRYPT_ERROR"].contains(where: { "\(error)".contains($0) }):
             return "the node refuses this client's certificate: it has expired, or is not from the cluster's authority"
         case _ where "\(error)".contains("CERTIFICATE_VERIFY_FAILED"):

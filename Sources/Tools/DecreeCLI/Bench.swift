@@ -25,7 +25,7 @@ struct BenchRun: ParsableCommand {
         commandName: "run",
         abstract: "Load a running server, in a closed loop (each client waits for its replies) or at a fixed rate.",
         discussion: """
-            With --rate, latency is counted from when an operation should have been sent: a server that stalls is charged for all that \
+            With --rate, latency is counted from when an operation should have been sent: a server that stalls is charged for all operations that \
             had to wait meanwhile.
             """)
 
@@ -76,7 +76,7 @@ struct BenchRun: ParsableCommand {
 struct BenchEcho: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "echo",
-        abstract: "Answer OK to every command, doing nothing: what the load generator itself can do.",
+        abstract: "Answer OK to every command, doing nothing, to measure the load generator itself.",
         shouldDisplay: false)
 
     @Option(help: "The port on 127.0.0.1.")

@@ -24,7 +24,7 @@ struct Certificates: ParsableCommand {
     func validate() throws {
         guard 1...3650 ~= days else { throw ValidationError("--days goes from 1 to 3650") }
         guard client.map({ !$0.isEmpty && !$0.contains("/") && !$0.hasPrefix(".") }) ?? true else {
-            throw ValidationError("--client takes a name that a file can have")
+            throw ValidationError("--client takes a valid file name")
         }
     }
 

@@ -9,7 +9,7 @@ struct History: ParsableCommand {
         discussion: "To undo a change, give its name to decree undo. decree restore --keys PATTERN --before NAME also undoes later changes."
     )
 
-    @Argument(help: "The key's name. It is no pattern.")
+    @Argument(help: "The key's name. It is not a pattern.")
     var key: String
 
     @Option(

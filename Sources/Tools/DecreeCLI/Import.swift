@@ -18,7 +18,7 @@ struct Import: ParsableCommand {
 
     @OptionGroup var connection: Connection
 
-    @Flag(help: "Only say what the cluster could not take.")
+    @Flag(help: "Only list what the cluster can't import.")
     var plan: Bool = false
 
     @Flag(help: "Only compare the source with the cluster. Exits with 1 if they differ.")
@@ -27,7 +27,7 @@ struct Import: ParsableCommand {
     @Flag(help: "Finish once the source takes no more writes and the cluster has them all. This also ends an import that is running.")
     var cutOver: Bool = false
 
-    @Flag(help: "With --cut-over: the source is gone, so end with the changes that have come.")
+    @Flag(help: "With --cut-over: the source is gone, so finish with the changes received so far.")
     var withoutSource: Bool = false
 
     @Flag(help: "Give up an import, also one whose --data is lost. The keys that it has written stay, and get their TTLs.")
@@ -49,7 +49,7 @@ struct Import: ParsableCommand {
     var data: String = "decree-import"
 
     @Option(
-        help: ArgumentHelp("How long the cluster may fail before the command ends. By default 120.", valueName: "seconds"),
+        help: ArgumentHelp("How long to keep retrying while the cluster is unavailable. By default 120.", valueName: "seconds"),
         transform: OptionValue.seconds)
     var wait: Int = 120
 

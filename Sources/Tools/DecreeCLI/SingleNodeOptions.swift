@@ -29,7 +29,7 @@ struct SingleNodeOptions: ParsableArguments {
     @Option(help: "The clients' password. Other users of the machine can see it: prefer DECREE_PASSWORD or DECREE_PASSWORD_FILE.")
     var password: String?
 
-    @Flag(help: "Let every client in, also from the network.")
+    @Flag(help: "Accept all clients without a password, even from the network.")
     var noPassword: Bool = false
 
     /// The name of one of these options that was given on the command line. Nil if none was.

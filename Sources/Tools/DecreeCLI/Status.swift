@@ -14,7 +14,7 @@ struct Status: ParsableCommand {
     @Option(help: "Ask the nodes of this cluster file, instead of an endpoint.", completion: .file())
     var config: String?
 
-    @Flag(help: "List every shard, also of a cluster with many.")
+    @Flag(help: "List every shard, even in a cluster with many.")
     var all: Bool = false
 
     @Flag(help: "Exit with 2 if commands are not served, and with 1 if the cluster serves and needs an operator.")

@@ -26,7 +26,7 @@ struct UndoCommand: ParsableCommand {
             "Choose the commands from this time on: 2026-03-01T14:30:00Z, '10m ago', or what date prints.", valueName: "time"))
     var since: String?
 
-    @Option(help: ArgumentHelp("Choose none after this time.", valueName: "time"))
+    @Option(help: ArgumentHelp("Ignore the commands after this time.", valueName: "time"))
     var until: String?
 
     @Option(help: ArgumentHelp("Only this command, such as DEL. It may be repeated.", valueName: "name"))
@@ -63,7 +63,7 @@ struct UndoCommand: ParsableCommand {
             guard let since else { throw ValidationError("choose commands: by their names in decree history, or with --since") }
             let first = try OptionValue.instant(since, of: "--since")
             let last = try until.map { try OptionValue.instant($0, of: "--until") } ?? .max
-            guard first <= last else { throw ValidationError("--until lies before --since") }
+            guard first <= last else { throw ValidationError("--until is earlier than --since") }
             return .span(CommandChoice.Span(times: first...last, keys: selection.filter, commandNames: command, nodes: node))
         }
     }

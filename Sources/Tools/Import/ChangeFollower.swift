@@ -84,7 +84,7 @@ struct ChangeFollower {
             return current.offset - own.offset
         } catch {
             throw ExitFailure.unavailable(
-                "the source does not say whether all changes have come: \(error). Try again, or keep what has come with --without-source")
+                "can't confirm that all of the source's changes have arrived: \(error). Try again, or keep the changes received so far with --without-source")
         }
     }
 

@@ -98,7 +98,7 @@ final class ChangeSpool: Sendable {
         guard let start, offset < end else { return [] }
         let file = try SourceFile(Self.path(start, in: folder))
         let count = min(start + file.byteCount, end, offset + 1 << 20) - offset
-        guard count > 0 else { throw ExitFailure.inputOutput("\(file.name) has lost its end: \(ImportState.startOverAdvice)") }
+        guard count > 0 else { throw ExitFailure.inputOutput("\(file.name) is truncated: \(ImportState.startOverAdvice)") }
         return try file.bytes(at: offset - start, count: count)
     }
 

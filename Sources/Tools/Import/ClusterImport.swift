@@ -330,7 +330,7 @@ package final class ClusterImport {
         let claims = try ImportClaims(target, key: state.claimsKey).all()
         guard state.isMerging || claims.contains(where: { $0.id != state.id }) else { return }
         guard let before = state.migrationCount, let count = try? server.migrationCount() else {
-            return printNow("it is unknown whether MIGRATE has moved keys from \(server.address): run --check --merge for each source")
+            return printNow("it is unknown whether MIGRATE moved keys from \(server.address): run --check --merge for each source")
         }
         // After a failover or `CONFIG RESETSTAT`, the count begins again.
         guard count != before, count > 0 else { return }

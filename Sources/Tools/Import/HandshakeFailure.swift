@@ -39,9 +39,9 @@ struct HandshakeFailure {
         // When a server refuses a client, its TLS alert may be lost in the connection reset.
         guard text.contains("_ALERT_") || cause == nil || cause is IOError || text.contains("uncleanShutdown") else { return error }
         guard let own = access.certificate else {
-            return QueryError("\(address) lets only clients with a certificate in: name one with --source-certificate")
+            return QueryError("\(address) requires a client certificate: name one with --source-certificate")
         }
-        let problem = own.chain.compactMap(Self.timeProblem).first ?? "is no client's certificate of an authority that it trusts"
+        let problem = own.chain.compactMap(Self.timeProblem).first ?? "is not a client certificate from an authority that it trusts"
         return QueryError("\(address) refuses --source-certificate, which \(problem)")
     }
 

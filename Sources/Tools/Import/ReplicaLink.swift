@@ -55,11 +55,11 @@ final class ReplicaLink: Sendable {
         let replication = status.withLock { $0.replication }
         var next = replication.offset + spool.end + 1
         let advice: String =
-            "Keep what has come with --cut-over --without-source. If the source still has its data, you can \(ImportState.startOverAdvice)"
+            "Keep the changes received so far with --cut-over --without-source. If the source still has its data, you can \(ImportState.startOverAdvice)"
         if let offset = server.failoverOffset(of: replication.id), 0..<next ~= offset {
             guard hasNoChange(inLast: next - offset) else {
                 throw ExitFailure.unavailable(
-                    "\(server.address) has lost \(next - offset) bytes of changes in a failover, which the import has got. \(advice)")
+                    "\(server.address) has lost \(next - offset) bytes of changes in a failover, which the import had already received. \(advice)")
             }
             next = offset
         }

@@ -72,7 +72,7 @@ struct ScanFollower {
             } catch let error as QueryError {
                 guard !isWanted else {
                     throw ExitFailure.unavailable(
-                        "the source can't be scanned: \(error). Try again, or keep what has come with --without-source")
+                        "the source can't be scanned: \(error). Try again, or keep the changes received so far with --without-source")
                 }
                 printNow("has lost the source, and tries again: \(error)")
             }

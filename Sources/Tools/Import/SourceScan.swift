@@ -13,7 +13,7 @@ import Foundation
 /// removed ones. So the file of a first scan is a plain snapshot, though not a point-in-time one.
 final class SourceScan {
     private static let caveat: String =
-        "reads by SCAN and DUMP instead. That sees each key at another moment, and no change as it happens: "
+        "reads by SCAN and DUMP instead. That sees each key at a different moment, and no change as it happens: "
         + "only a scan during which no client writes is exact"
 
     /// Limits for one round trip. The source keeps its replies in memory, and may evict keys for them.
@@ -190,7 +190,7 @@ final class SourceScan {
         guard !found.hasRestarted(since: earlier) || 2 * lostCount <= earlier.keyCount else {
             throw ExitFailure.unavailable(
                 "\(server.address) has restarted, and lacks \(lostCount) of its \(earlier.keyCount) keys. "
-                    + "Keep what has come with --cut-over --without-source, or \(ImportState.startOverAdvice)")
+                    + "Keep the changes received so far with --cut-over --without-source, or \(ImportState.startOverAdvice)")
         }
         let libraries = earlier.libraries.keys.filter { found.libraries[$0] == nil }
         changeCount += lostCount + libraries.count

@@ -132,7 +132,7 @@ final class CurrentTable {
     private static func advising<Result>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
         do { return try body() } catch {
             guard error.kind == .damaged else { throw error }
-            throw StorageError(.damaged, "\(error); ask another node or backup. decree verify says what mends this one")
+            throw StorageError(.damaged, "\(error); ask another node or backup. decree verify says how to repair this one")
         }
     }
 

@@ -16,7 +16,7 @@ final class SQLScratch {
     /// A path for a new file. Requires twice `byteCount` to be free, since a node may have its files on the same disk.
     func path(forBytes byteCount: UInt64 = 0) throws(StorageError) -> String {
         if let free = StorageEnvironment.onRealFileSystem().fileSystem.freeBytes(in: parent), free / 2 < byteCount {
-            throw StorageError(.full, "\(parent) needs \(byteCount >> 19 + 1) MiB free: set TMPDIR to a directory with room")
+            throw StorageError(.full, "\(parent) needs \(byteCount >> 19 + 1) MiB free: set TMPDIR to a directory with enough space")
         }
         guard fileCount > 0 || mkdir(directory, 0o700) == 0 else {
             let cause = String(cString: strerror(errno))

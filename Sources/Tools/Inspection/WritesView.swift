@@ -84,7 +84,7 @@ final class WritesView {
     }
 
     private func warnOfFlushes() {
-        if hasFlush { printWarning("in writes, a flush names only the keys that its log has written: decree history knows all") }
+        if hasFlush { printWarning("in writes, a flush names only the keys that its log has written: decree history covers all keys") }
     }
 
     private func add(_ writes: [LoggedWrites.Write], of shard: String, _ names: [NodeID: String]) throws(StorageError) {

@@ -200,7 +200,7 @@ struct ChosenCommands {
                     guard contains(origin, in: log.shard) else { continue }
                     keysWithUnknownFormerValue.formUnion(command.writtenKeys)
                     if command.writes.contains(where: \.isFlush) {
-                        shortfalls.append("no table tells which keys the flush at \(CommandName(shard: log.shard, origin)) has deleted")
+                        shortfalls.append("no table shows which keys the flush at \(CommandName(shard: log.shard, origin)) has deleted")
                     }
                 }
             }

@@ -61,7 +61,7 @@ package struct Undo {
         missed.map(report.note)
         if past.hasLogGap, actions.contains(.conflict) {
             report.note(
-                "the source's logs have a gap behind the chosen commands, so keys count as conflicts that may not have been written")
+                "the source's logs have a gap after the chosen commands, so keys count as conflicts that may not have been written")
         }
         if hasChanges, !options.isConfirmed { report.note("NOTHING HAS CHANGED: run it again with --yes" + exactSpan) }
         try report.finish(keys, actions, isDone: options.isConfirmed)

@@ -73,7 +73,7 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
         case .notADecimal: "ERR value is not a valid float"
         case .notFinite: "ERR increment would produce NaN or Infinity"
         case .clocksDisagree: "ERR the clocks of the shard's nodes differ by more than a second: nothing happened, synchronise them first"
-        case .resetBlocked: "BUSY a split, a merge or another clock reset is under way: nothing happened, try again after it"
+        case .resetBlocked: "BUSY a split, a merge or another clock reset is in progress: nothing happened, try again after it"
         case .tooMuchWork: "ERR the transaction would hold up a shard for too long: nothing happened, send its long commands alone"
         case .tooMuchWorkAfterWaiting:
             "BUSY the transaction is long, and other commands were using its keys: nothing happened, send it again"
@@ -103,7 +103,7 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
         case .noCenterMember: "ERR could not decode requested zset member"
         case .needsProcedure: "ERR the search has too many members to look at: nothing happened"
         case .deferred: "INDETERMINATE the command waits for a long one: it will happen"
-        case .locked, .takesLong: "UNAVAILABLE a long command is under way: nothing happened"
+        case .locked, .takesLong: "UNAVAILABLE a long command is in progress: nothing happened"
         case .conflict: "BUSY other commands have used the keys again and again: nothing happened"
         case .undecided:
             "UNAVAILABLE a key is locked by a transaction that waits for another shard: nothing happened; decree status names it"
@@ -115,7 +115,7 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
         // An earlier attempt may have been applied, so it could be wrong to report a definite failure.
         case .noSession: "INDETERMINATE the node's session with the shard has expired"
         case .alreadyAnswered: "INDETERMINATE the command has been answered before"
-        case .sessionFull: "BUSY the node's session with the shard holds as many unanswered results as it may"
+        case .sessionFull: "BUSY the node's session with the shard has reached its limit of unanswered results"
         case .outOfOrder: "UNAVAILABLE the command came before one that was handed over earlier: nothing happened"
         }
     }

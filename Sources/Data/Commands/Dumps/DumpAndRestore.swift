@@ -66,7 +66,7 @@ package struct Restore: WriteOperation {
 
     package static let commands: [DataCommand] = .single(
         "restore", arity: -4, .slowWrite, keys: .one(.overwrite, .update), .generic, categories: [.keyspace, .dangerous], since: "2.6.0",
-        complexity: "O(N)", "Creates a key from what DUMP has returned, here or in Redis."
+        complexity: "O(N)", "Creates a key from a DUMP payload of Decree or Redis."
     ) { request in
         do { return .write(try parse(request), .applied(.ok, else: keyExists)) } catch let refusal as PayloadRefusal {
             // Redis checks whether the key exists before it validates the payload.

@@ -7,7 +7,7 @@ extension SortedSetAdd {
         // `GEOADD key [NX | XX] [CH] longitude latitude member …`
         DataCommand(
             "geoadd", arity: -5, .slowWrite, keys: .updates, .geo, since: "3.2.0", complexity: "O(log(N)) for each member",
-            "Adds members to a sorted set whose scores are their places on earth."
+            "Adds members to a sorted set whose scores are their geographic positions."
         ) { request in
             var arguments = request.options(from: 2)
             let options = Options(taking: ["NX": .onlyNew, "XX": .onlyExisting, "CH": .countsChanged], from: &arguments)

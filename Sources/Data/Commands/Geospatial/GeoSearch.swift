@@ -174,7 +174,7 @@ private struct GeoRequest {
             throw RequestError("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices")
         }
         // Limit the vertices, since each candidate is tested against every edge.
-        guard count <= 1024 else { throw RequestError(limit: "ERR a polygon may have 1024 vertices: simplify it") }
+        guard count <= 1024 else { throw RequestError(limit: "ERR a polygon may have at most 1024 vertices: simplify it") }
         area = .polygon(try (0..<count).map { _ in try options.point() })
     }
 

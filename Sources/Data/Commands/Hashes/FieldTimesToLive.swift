@@ -14,10 +14,10 @@ struct HashExpire: WriteOperation {
     var fields: [Bytes] = []
 
     static let commands: [DataCommand] = [
-        command("hexpire", .seconds, "Sets after how many seconds fields expire."),
-        command("hpexpire", .milliseconds, "Sets after how many milliseconds fields expire."),
-        command("hexpireat", .instantInSeconds, "Sets at which second fields expire."),
-        command("hpexpireat", .instantInMilliseconds, "Sets at which millisecond fields expire."),
+        command("hexpire", .seconds, "Sets the TTL of fields in seconds."),
+        command("hpexpire", .milliseconds, "Sets the TTL of fields in milliseconds."),
+        command("hexpireat", .instantInSeconds, "Sets when fields expire, in seconds since 1970."),
+        command("hpexpireat", .instantInMilliseconds, "Sets when fields expire, in milliseconds since 1970."),
     ]
 
     /// `HEXPIRE key seconds [NX | XX | GT | LT] FIELDS count field …`
@@ -241,10 +241,10 @@ struct HashTimes: ReadOperation {
     var fields: [Bytes] = []
 
     static let commands: [DataCommand] = [
-        command("httl", .seconds, "Returns after how many seconds fields expire."),
-        command("hpttl", .milliseconds, "Returns after how many milliseconds fields expire."),
-        command("hexpiretime", .instantInSeconds, "Returns at which second fields expire."),
-        command("hpexpiretime", .instantInMilliseconds, "Returns at which millisecond fields expire."),
+        command("httl", .seconds, "Returns the TTL of fields in seconds."),
+        command("hpttl", .milliseconds, "Returns the TTL of fields in milliseconds."),
+        command("hexpiretime", .instantInSeconds, "Returns when fields expire, in seconds since 1970."),
+        command("hpexpiretime", .instantInMilliseconds, "Returns when fields expire, in milliseconds since 1970."),
     ]
 
     private static func command(_ name: String, _ unit: TimeUnit, _ summary: String) -> DataCommand {

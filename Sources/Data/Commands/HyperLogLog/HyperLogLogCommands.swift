@@ -8,7 +8,7 @@ struct HyperLogLogAdd: ComputedWrite {
 
     static let commands: [DataCommand] = .single(
         "pfadd", arity: -2, .fastWrite, keys: .inserts, .hyperloglog, since: "2.8.9",
-        "Counts elements, each once. Returns whether the estimate may have changed."
+        "Adds elements to a HyperLogLog. Returns whether the estimate may have changed."
     ) {
         let elements = (2..<$0.count).map($0.bytes)
         return .write(HyperLogLogAdd(key: try $0.key(1), valueBytesMax: $0.parser.valueBytesMax, elements: elements), .integer)
@@ -47,7 +47,7 @@ struct HyperLogLogCount: ReadOperation {
 
     static let commands: [DataCommand] = .single(
         "pfcount", arity: -2, [.readonly], keys: .all(.readWrite, .access), .hyperloglog, since: "2.8.9", complexity: "O(N)",
-        "Estimates how many different elements one or more keys have counted."
+        "Estimates the number of distinct elements in one or more HyperLogLogs."
     ) { .read(HyperLogLogCount(keys: try $0.keys(from: 1)), .integer) }
 
     var code: OperationCode { .collection(131, level: 3) }

@@ -14,10 +14,10 @@ package struct Expire: WriteOperation {
     }
 
     package static let commands: [DataCommand] = [
-        command("expire", .seconds, since: "1.0.0", "Sets after how many seconds a key expires."),
-        command("pexpire", .milliseconds, since: "2.6.0", "Sets after how many milliseconds a key expires."),
-        command("expireat", .instantInSeconds, since: "1.2.0", "Sets at which time a key expires, in seconds since 1970."),
-        command("pexpireat", .instantInMilliseconds, since: "2.6.0", "Sets at which time a key expires, in milliseconds since 1970."),
+        command("expire", .seconds, since: "1.0.0", "Sets a key's TTL in seconds."),
+        command("pexpire", .milliseconds, since: "2.6.0", "Sets a key's TTL in milliseconds."),
+        command("expireat", .instantInSeconds, since: "1.2.0", "Sets a key's expiry time, in seconds since 1970."),
+        command("pexpireat", .instantInMilliseconds, since: "2.6.0", "Sets a key's expiry time, in milliseconds since 1970."),
         DataCommand("persist", arity: 2, [.write, .fast], keys: .updates, .generic, since: "2.2.0", "Lets a key live until it is deleted.")
         { .write(Expire(key: try $0.key(1), .unlimited), .integer) },
     ]
@@ -154,8 +154,8 @@ package struct GetTimeToLive: ReadOperation {
     }
 
     package static let commands: [DataCommand] = [
-        command("ttl", .seconds, since: "1.0.0", "Returns after how many seconds a key expires."),
-        command("pttl", .milliseconds, since: "2.6.0", "Returns after how many milliseconds a key expires."),
+        command("ttl", .seconds, since: "1.0.0", "Returns a key's TTL in seconds."),
+        command("pttl", .milliseconds, since: "2.6.0", "Returns a key's TTL in milliseconds."),
         command("expiretime", .instantInSeconds, since: "7.0.0", "Returns when a key expires, in seconds since 1970."),
         command("pexpiretime", .instantInMilliseconds, since: "7.0.0", "Returns when a key expires, in milliseconds since 1970."),
     ]

@@ -15,7 +15,7 @@ extension DataCommand {
         ) { .keyspace(.count, $0.database, .integer) },
         DataCommand(
             "keys", arity: 2, [.readonly], .generic, categories: [.keyspace, .dangerous], tips: [.askAllShards, .anyOrder], since: "1.0.0",
-            complexity: "O(N)", "Returns all key names that match a pattern, up to a bound; SCAN has none."
+            complexity: "O(N)", "Returns all key names that match a pattern, up to a limit; SCAN has no such limit."
         ) { .keyspace(.keys(pattern: $0.bytes(1)), $0.database, .values) },
         DataCommand(
             "randomkey", arity: 1, [.readonly], .generic, tips: [.askAllShards, .anyOutput], since: "1.0.0", "Returns a random key name."

@@ -9,7 +9,7 @@ struct SetCombine: ReadOperation {
     var countLimit: Int64?
 
     static let commands: [DataCommand] = [
-        command(.union, "Returns what is in any of the sets."), command(.intersection, "Returns what is in all of the sets."),
+        command(.union, "Returns the union of sets."), command(.intersection, "Returns what is in all of the sets."),
         command(.difference, "Returns what is in the first set and in no other."),
         DataCommand(
             "sintercard", arity: -3, [.readonly, .movableKeys], keys: .counted(at: 1, .readOnly, .access), .set, since: "7.0.0",

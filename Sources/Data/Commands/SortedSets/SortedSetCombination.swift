@@ -108,7 +108,7 @@ struct SortedSetCombine: ReadOperation {
     var combination = SortedSetCombination()
 
     static let commands: [DataCommand] = [
-        command(.union, complexity: "O(N*log(N))", "Returns what is in any of the sorted sets."),
+        command(.union, complexity: "O(N*log(N))", "Returns the union of sorted sets."),
         command(.intersection, complexity: "O(N*K)", "Returns what is in all of the sorted sets."),
         command(.difference, complexity: "O(N*K)", "Returns what is in the first sorted set and in no other."),
         DataCommand(

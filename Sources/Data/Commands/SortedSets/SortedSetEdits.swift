@@ -126,8 +126,8 @@ struct SortedSetPop: PopOperation {
     var count: Int64 = 1
 
     static let commands: [DataCommand] = [
-        pop("zpopmin", takesHighest: false, "Removes and returns those with the lowest scores."),
-        pop("zpopmax", takesHighest: true, "Removes and returns those with the highest scores."),
+        pop("zpopmin", takesHighest: false, "Removes and returns the members with the lowest scores."),
+        pop("zpopmax", takesHighest: true, "Removes and returns the members with the highest scores."),
         blockingPop("bzpopmin", takesHighest: false, "Waits for a member, and removes and returns the one with the lowest score."),
         blockingPop("bzpopmax", takesHighest: true, "Waits for a member, and removes and returns the one with the highest score."),
         DataCommand(

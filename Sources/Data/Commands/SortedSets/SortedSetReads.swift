@@ -82,9 +82,9 @@ struct SortedSetReadRange: ReadOperation {
         command("zrevrange", by: .rank, isReversed: true, since: "1.2.0", "Returns members by descending scores."),
         command("zrangebyscore", by: .score, since: "1.0.5", "Returns members in a range of scores."),
         command(
-            "zrevrangebyscore", by: .score, isReversed: true, since: "2.2.0", "Returns members in a range of scores, by descending ones."),
+            "zrevrangebyscore", by: .score, isReversed: true, since: "2.2.0", "Returns members in a range of scores, in reverse order."),
         command("zrangebylex", by: .name, since: "2.8.9", "Returns members in a range of names."),
-        command("zrevrangebylex", by: .name, isReversed: true, since: "2.8.9", "Returns members in a range of names, by descending ones."),
+        command("zrevrangebylex", by: .name, isReversed: true, since: "2.8.9", "Returns members in a range of names, in reverse order."),
     ]
 
     private static func command(

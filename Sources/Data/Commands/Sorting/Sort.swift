@@ -22,7 +22,7 @@ struct Sort: ReadOperation {
     static let commands: [DataCommand] = [
         DataCommand(
             "sort", arity: -2, .slowWrite + [.movableKeys], keys: .reads, .generic, categories: categories, since: "1.0.0",
-            complexity: "O(N+M*log(M))", "Sorts the elements of a list, a set or a sorted set, and perhaps stores them."
+            complexity: "O(N+M*log(M))", "Sorts the elements of a list, a set or a sorted set, and optionally stores them."
         ) { try parse($0, mayStore: true) },
         DataCommand(
             "sort_ro", arity: -2, [.readonly, .movableKeys], keys: .reads, .generic, categories: categories, since: "7.0.0",

@@ -26,7 +26,7 @@ struct GroupClaim: WriteOperation {
 
     static let commands: [DataCommand] = .single(
         "xclaim", arity: -6, .fastRemoval, keys: .updates, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
-        "Gives entries to another consumer."
+        "Transfers pending entries to a consumer."
     ) {
         let claim = try parse($0)
         return .write(claim, .tree.naming(group: claim.group, orKeys: [claim.key]))
@@ -180,7 +180,7 @@ struct GroupClaimNext: WriteOperation {
 
     static let commands: [DataCommand] = .single(
         "xautoclaim", arity: -6, .fastRemoval, keys: .deletes, .stream, tips: [.anyOutput], since: "6.2.0", complexity: "O(N)",
-        "Gives entries that are idle to another consumer."
+        "Transfers idle pending entries to a consumer."
     ) {
         let claim = try parse($0)
         return .write(claim, .tree.naming(group: claim.group, orKeys: [claim.key]))

@@ -24,7 +24,7 @@ struct GroupSetID: WriteOperation {
 
     static let commands: [DataCommand] = [
         .xgroup("create", arity: -5, .insert, "Creates a group.") { .write(try parse($0, createsGroup: true), .ok) },
-        .xgroup("setid", arity: -5, .update, "Sets the last ID that a group has had.") {
+        .xgroup("setid", arity: -5, .update, "Sets a group's last delivered ID.") {
             let change = try parse($0, createsGroup: false)
             return .write(change, .ok.naming(group: change.group, of: change.key))
         },
@@ -129,7 +129,7 @@ struct ConsumerChange: WriteOperation {
 
     static let commands: [DataCommand] = [
         .xgroup("createconsumer", arity: 5, .insert, since: "6.2.0", "Creates a consumer.") { try parse($0, removes: false) },
-        .xgroup("delconsumer", arity: 5, .delete, "Deletes a consumer, and forgets what it had to deal with.") {
+        .xgroup("delconsumer", arity: 5, .delete, "Deletes a consumer and its pending entries.") {
             try parse($0, removes: true)
         },
     ]

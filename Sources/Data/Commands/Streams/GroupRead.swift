@@ -15,7 +15,7 @@ package struct GroupRead: WriteOperation {
 
     package static let commands: [DataCommand] = .single(
         "xreadgroup", arity: -7, [.write, .movableKeys, .blocking], keys: .streams, .stream, since: "5.0.0", complexity: "O(N)",
-        "Returns entries that no consumer of the group has had."
+        "Returns new or pending entries for a consumer of a group."
     ) {
         let options = try StreamReadOptions($0, isForGroup: true)
         let read = options.read
@@ -238,7 +238,7 @@ struct GroupAcknowledge: WriteOperation {
 
     static let commands: [DataCommand] = .single(
         "xack", arity: -4, .fastRemoval, keys: .updates, .stream, since: "5.0.0", complexity: "O(N)",
-        "Says that entries have been dealt with."
+        "Acknowledges entries for a consumer group."
     ) { .write(GroupAcknowledge(key: try $0.key(1), ids: try $0.streamIDs(from: 3), group: try $0.value(2)), .integer) }
 
     var code: OperationCode { .collection(103) }

@@ -18,7 +18,7 @@ struct StreamDelete: SteppedWrite {
     static let commands: [DataCommand] = [
         DataCommand(
             "xdelex", arity: -5, .fastRemoval, keys: .deletes, .stream, since: "8.2.0", complexity: "O(N)",
-            "Removes entries, with regard to the consumer groups."
+            "Removes entries, with a policy for consumer group references."
         ) { .write(try parse($0, group: nil), .integers) },
         DataCommand(
             "xackdel", arity: -6, .fastRemoval, keys: .one(.readWrite, .update, .delete), .stream, since: "8.2.0", complexity: "O(N)",

@@ -53,7 +53,7 @@ package struct StreamRead: ReadOperation {
 
     package static let commands: [DataCommand] = .single(
         "xread", arity: -4, [.readonly, .movableKeys, .blocking], keys: .streams, .stream, since: "5.0.0", complexity: "O(N)",
-        "Returns the entries behind an ID, and waits for them where it is told to."
+        "Returns the entries after an ID, and optionally blocks until there are some."
     ) {
         let options = try StreamReadOptions($0, isForGroup: false)
         let read = StreamRead(keys: options.read.keys, count: options.read.count, ids: options.read.ids)

@@ -13,7 +13,7 @@ struct AccessFindings {
     func ofAllNodes() async -> [CheckFinding] {
         var findings = ofUsers()
         if cluster.settings.monitoring == .users, cluster.users == nil {
-            findings.append(.note("monitoring: users keeps nobody out while the cluster has no users"))
+            findings.append(.note("monitoring: users has no effect while the cluster has no users"))
         }
         guard let settings = cluster.encryption else {
             return findings + (AccessFiles.monitoringProblem(of: cluster).map { [CheckFinding.problem(.configuration($0))] } ?? [])

@@ -55,7 +55,7 @@ struct DirectoryFindings {
             return nil
         } catch {
             guard error.kind == .inUse else { throw ExitFailure(error) }
-            return .note("\(error). Its ports are not tried")
+            return .note("\(error). Its ports are not checked")
         }
     }
 
@@ -67,7 +67,7 @@ struct DirectoryFindings {
         let lost: [String]
         do throws(StorageError) { lost = try folders.lost(of: cluster, at: node) } catch { throw ExitFailure(error) }
         let isOld = !lost.isEmpty || cluster.shards.contains { ReplicaPaths.isReplica("\(directory)/\($0.name)") }
-        guard isOld else { return [.intact("\(directory) is new: the node begins without data")] }
+        guard isOld else { return [.intact("\(directory) is new: the node starts without data")] }
         var findings: [CheckFinding] = []
         var stored: [ShardID: StoredKeyLookup?] = [:]
         for shard in NodeStorage.ordinals(directory, cluster, node).map({ cluster.shards[$0] }) {

@@ -50,7 +50,7 @@ struct MapTable: Sendable {
         let key = MapRows.directoryKey(of: node)
         if let recorded = try await directory(of: node) { return recorded }
         guard case .success(true) = await replace(row: key, nil, with: id) else {
-            throw .unavailable("the map has not taken the directory")
+            throw .unavailable("the map did not record the directory")
         }
         return id
     }

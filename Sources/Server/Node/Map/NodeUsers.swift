@@ -236,7 +236,7 @@ actor NodeUsers {
             try file.write(Array(CheckedJSON.adding(to: stored).utf8))
             try file.finish()
             try version.record(next.version)
-        } catch { log.error("after a restart this node would have former users until it reads the map: \(error)") }
+        } catch { log.error("after a restart this node would use outdated users until it reads the map: \(error)") }
         await useCurrent()
     }
 
@@ -247,7 +247,7 @@ actor NodeUsers {
         guard let request else { return await refresh(isLocal: false) ? .done : .refused("UNAVAILABLE the map does not answer") }
         // The client was authenticated against the files alone, without the map's changes.
         if isNew, await !refresh(isLocal: false) || changes.version > 0 {
-            return .refused("TRYAGAIN this node has only just got to know its users")
+            return .refused("TRYAGAIN this node has only just loaded its users")
         }
         do { try await checkClientsAreAdmitted() } catch { return .refused("NOAUTH \(error)") }
         let table = MapTable(runtime)
@@ -279,6 +279,6 @@ actor NodeUsers {
                 return .done
             }
         }
-        return .refused("TRYAGAIN others change the users all the time: nothing has happened")
+        return .refused("TRYAGAIN the users keep being changed concurrently: nothing has happened")
     }
 }

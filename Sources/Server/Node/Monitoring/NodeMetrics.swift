@@ -72,14 +72,14 @@ struct NodeMetrics {
         }
         metrics.histogram(
             "decree_command_duration_seconds",
-            "How long commands of this node's clients took, by kind and shard; without a shard where several or none are concerned.",
+            "How long commands of this node's clients took, by kind and shard; the shard is empty for commands on several shards or none.",
             all)
         metrics.counter(
             "decree_commands_failed_total", "Commands without an outcome, by the reason that the client was told.",
             FailureReason.allCases.map { .init(Double(times.failureCountsByReason[$0.rawValue]), ("reason", "\($0)")) })
         let transactions = report.gateway.transactionCounts
         metrics.counter(
-            "decree_cross_shard_transactions_total", "Transactions across shards that this node has coordinated, by their end.",
+            "decree_cross_shard_transactions_total", "Cross-shard transactions coordinated by this node, by result.",
             [("committed", transactions.committed), ("read", transactions.succeededReadOnly), ("failed", transactions.failed)].map {
                 .init(Double($1), ("result", $0))
             })
@@ -89,7 +89,7 @@ struct NodeMetrics {
             "decree_cross_shard_waits_total", "Their attempts that have waited for locks first.",
             Double(transactions.pessimisticAttempts))
         metrics.counter(
-            "decree_requests_total", "Requests of clients that could be read, also those that were refused.",
+            "decree_requests_total", "Client requests that were parsed, including refused ones.",
             Double(report.gateway.counters.commandsProcessed))
     }
 
@@ -99,7 +99,7 @@ struct NodeMetrics {
         metrics.gauge("decree_clients", "Connected clients.", Double(gateway.clientCount))
         metrics.gauge("decree_clients_max", "How many clients may be connected.", Double(gateway.clientsMax))
         metrics.counter(
-            "decree_client_connections_total", "Connections of clients, also refused ones.", Double(counters.connectionsReceived))
+            "decree_client_connections_total", "Client connections, including refused ones.", Double(counters.connectionsReceived))
         metrics.counter(
             "decree_client_connections_closed_total", "Connections that the node refused or closed, by reason.",
             [
@@ -112,7 +112,7 @@ struct NodeMetrics {
                 .init(Double(counters.refusedPlaintextConnections), ("reason", "not_encrypted")),
             ])
         metrics.counter(
-            "decree_access_denied_total", "Logins and requests that were refused, by what was wrong or lacking.",
+            "decree_access_denied_total", "Logins and requests that were refused, by reason.",
             [
                 .init(Double(counters.failedAuthentications), ("reason", "login")),
                 .init(Double(counters.aclCommandDenials), ("reason", "command")),
@@ -122,7 +122,7 @@ struct NodeMetrics {
         metrics.counter("decree_client_received_bytes_total", "Bytes from clients.", Double(counters.inputBytes))
         metrics.counter("decree_client_sent_bytes_total", "Bytes to clients.", Double(counters.outputBytes))
         metrics.gauge(
-            "decree_client_held_bytes", "What is held in memory for all clients; small amounts are not counted.",
+            "decree_client_held_bytes", "Bytes buffered in memory for all clients; small amounts are not counted.",
             [
                 .init(Double(gateway.partlyReceivedRequestBytes), ("what", "unfinished_requests")),
                 .init(Double(gateway.queuedRequestBytes), ("what", "waiting_requests")),
@@ -139,7 +139,7 @@ struct NodeMetrics {
         let closed: [MetricsText.Sample<Double>] = status.shards.filter { $0.stoppedByDamage != nil || $0.isCheckingTable == true }
             .map { .init(0, ("shard", $0.name)) }
         metrics.gauge(
-            "decree_shard_info", "Always 1; the label genesis tells this shard from its namesakes in other clusters.",
+            "decree_shard_info", "Always 1; the label genesis distinguishes this shard from shards of the same name in other clusters.",
             status.shards.compactMap { shard in shard.genesis.map { .init(1, ("shard", shard.name), ("genesis", $0)) } })
         metrics.gauge("decree_shard_leader", "1 where this node leads the shard.", each { $0.role == "leader" ? 1 : 0 } + closed)
         metrics.gauge("decree_shard_leader_known", "1 where this node knows a leader of the shard.", each { $0.leader == nil ? 0 : 1 })
@@ -152,7 +152,7 @@ struct NodeMetrics {
         metrics.counter(
             "decree_shard_forwarded_reads_total", "Reads of this node's clients that went to a leader on another node.",
             each { Double($0.forwardedReadCount ?? 0) })
-        metrics.gauge("decree_shard_ballot_round", "It rises with each election.", each { Double($0.promised.round) })
+        metrics.gauge("decree_shard_ballot_round", "The round of the promised ballot; it rises with each election.", each { Double($0.promised.round) })
         metrics.gauge("decree_shard_leader_unsettled", "1 while the leader keeps changing.", each { $0.recentElections == nil ? 0 : 1 })
         metrics.gauge(
             "decree_shard_timeout_factor", "How many times longer than usual the replica waits for its peers.",
@@ -162,7 +162,7 @@ struct NodeMetrics {
             status.shards.flatMap { shard in
                 shard.followers.map { .init(shard.slowsWritesFor == $0.node ? 1 : 0, ("shard", shard.name), ("follower", $0.node)) }
             })
-        metrics.gauge("decree_shard_chosen_slot", "Up to here this replica knows the log to be chosen.", each { Double($0.chosenUpTo) })
+        metrics.gauge("decree_shard_chosen_slot", "The slot up to which this replica knows the log to be chosen.", each { Double($0.chosenUpTo) })
         metrics.gauge("decree_shard_applied_slot", "Up to here this replica has applied the log.", each { Double($0.appliedUpTo) })
         metrics.gauge(
             "decree_shard_log_slots", "Slots that the log on disk holds.",
@@ -203,7 +203,7 @@ struct NodeMetrics {
                 }
             })
         metrics.gauge(
-            "decree_shard_queue_length", "What waits in the queues of this node's replica and of its client.",
+            "decree_shard_queue_length", "Items in the queues of this node's replica and of its client.",
             zip(status.shards, report.loads).flatMap { shard, load in
                 load.queues.map { .init(Double($1), ("shard", shard.name), ("queue", $0)) }
             })
@@ -217,13 +217,13 @@ struct NodeMetrics {
             "decree_ledger_commit_duration_seconds", "How long the commits of a ledger took, each with one sync.",
             status.shards.map { .init(commits[$0.name] ?? DurationHistogram(), ("shard", $0.name)) })
         metrics.gauge(
-            "decree_shard_file_bytes", "How much room the replica's files take.",
+            "decree_shard_file_bytes", "Size of the replica's files.",
             status.shards.compactMap { shard in disk.replicas[shard.name].map { (shard, $0) } }.flatMap { shard, sizes in
                 sizes.files.map { .init(Double($1), ("shard", shard.name), ("file", $0)) }
             })
         if let free = disk.freeBytes { metrics.gauge("decree_disk_free_bytes", "Free room on the node's disk.", Double(free)) }
         metrics.gauge(
-            "decree_disk_reserve_bytes", "With less free room than this, writes are refused.", Double(settings.diskReserveBytes))
+            "decree_disk_reserve_bytes", "With less free space than this, writes are refused.", Double(settings.diskReserveBytes))
     }
 
     private mutating func writePeers() {
@@ -244,7 +244,7 @@ struct NodeMetrics {
         metrics.counter(
             "decree_peer_received_messages_total", "Messages from another node.", both(\.receivedByDatagram, \.receivedByStream))
         metrics.gauge(
-            "decree_peer_queue_bytes", "What waits to be sent to another node.",
+            "decree_peer_queue_bytes", "Bytes queued for another node.",
             status.peers.map { .init(Double($0.queuedBytes), ("peer", $0.node)) })
     }
 

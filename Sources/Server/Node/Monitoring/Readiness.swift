@@ -54,7 +54,7 @@ package enum Readiness {
         if status.peers.contains(where: { $0.node == leader && !$0.hasStreams }) {
             return "its leader \(leader) does not answer this node"
         }
-        guard let age = shard.stalenessMilliseconds else { return "catches up: nothing is known yet of how old its table is" }
+        guard let age = shard.stalenessMilliseconds else { return "catches up: the age of its table is not known yet" }
         return Int64(age) <= ageMax ? nil : "catches up: its table is \(Int64(age)) ms old"
     }
 }

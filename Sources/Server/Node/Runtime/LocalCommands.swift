@@ -53,6 +53,6 @@ final class LocalCommands {
     func stop() {
         let left = waiting.sorted { $0.key < $1.key }
         waiting = [:]
-        for (_, request) in left { request.answer.succeed(.failed(.indeterminate("the node has stopped before it had an answer"))) }
+        for (_, request) in left { request.answer.succeed(.failed(.indeterminate("the node stopped before it had an answer"))) }
     }
 }

@@ -100,7 +100,7 @@ final class NodeStorage: Sendable {
         /// Keeps a damaged replica closed until the next start.
         func stop(_ ordinal: Int, _ shard: ShardDescription, after error: StorageError) {
             checks.recordStop(of: ordinal, because: error.description)
-            NodeLog.of(shard.name, log).error("only this shard stops here. Stop the node before you mend it. \(error)")
+            NodeLog.of(shard.name, log).error("only this shard stops here. Stop the node before you repair it. \(error)")
         }
 
         func open(
@@ -383,7 +383,7 @@ final class NodeStorage: Sendable {
         // Reopening would replace a replica whose directory has vanished with an empty one.
         let ledgerPath = opener.folders.path(of: shard) + "/ledger.sqlite"
         if access(ledgerPath, F_OK) != 0 {
-            opener.exit(after: StorageError(.inputOutput, "\(ledgerPath) has gone while in use: put it back, and start again"))
+            opener.exit(after: StorageError(.inputOutput, "\(ledgerPath) disappeared while in use: put it back, and start again"))
         }
         checks.enqueue { [self] in
             let result = reopen(ordinal, of: groups)

@@ -321,7 +321,7 @@ package struct RestoreSource {
         }
         if !minorities.isEmpty {
             report(
-                "\(NameList.text(minorities)): WRITES MAY BE MISSING: the replicas that were read are no majority of the last members, "
+                "\(NameList.text(minorities)): WRITES MAY BE MISSING: the replicas that were read are not a majority of the last members, "
                     + "so keep what is left of the other nodes")
         }
         for shard in shards {

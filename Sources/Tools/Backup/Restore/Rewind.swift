@@ -37,7 +37,7 @@ package struct Rewind {
         cut = rollForward.cut.slots
         isWhole = rollForward.cut.isWhole
         guard isWhole || point == .end else {
-            throw ExitFailure.configuration("a table has a transaction already that other shards get only later: name a later instant")
+            throw ExitFailure.configuration("a table already has a transaction that other shards get only later: name a later instant")
         }
         var doubts: [BoundaryDoubt] = []
         var added: [String: [SlottedEntry]] = try rollForward.run { committed in

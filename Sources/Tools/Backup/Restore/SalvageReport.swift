@@ -20,7 +20,7 @@ struct SalvageReport {
             lines += Self.lines(own.possiblyStaleKeys, "comes from a damaged page, and MAY BE OUTDATED or deleted")
             lines += Self.lines(own.lostKeys, "IS LOST")
             if own.mayHaveOutdatedValues {
-                lines.append("VALUES MAY BE OUTDATED, and deleted keys may be back: no hash shows that these rows are the last ones")
+                lines.append("VALUES MAY BE OUTDATED, and deleted keys may be back: no hash confirms that these rows are the latest")
             }
             var keptCount: UInt64 = 0
             if let path = tables[name] {

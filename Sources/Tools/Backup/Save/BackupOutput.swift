@@ -18,7 +18,7 @@ enum BackupOutput {
     }
 
     static func taken(_ out: String) -> ExitFailure {
-        .configuration("\(out) is there already: a backup is never written over anything; name another place, or an empty directory")
+        .configuration("\(out) is there already: a backup never overwrites anything; name another path, or an empty directory")
     }
 
     private static func write(directory: String, _ fill: (String) throws -> Void) throws {

@@ -57,7 +57,7 @@ package final class ContinuousBackup {
     package func run() throws {
         let status = try source.status()
         if let old = status.nodes.first(where: { $0.status.map { $0.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue } ?? false }) {
-            throw ExitFailure.configuration("\(old.name) runs a release that does not give its log: upgrade all nodes first")
+            throw ExitFailure.configuration("\(old.name) runs a release that does not serve its log: upgrade all nodes first")
         }
         let names = try failing { try FileLookup.names(in: out) }
         if let other = names.first(where: {
@@ -214,7 +214,7 @@ package final class ContinuousBackup {
             }
             source.pause()
         }
-        throw ExitFailure.unavailable("not every shard gives its log")
+        throw ExitFailure.unavailable("not every shard's log can be fetched")
     }
 
     private func follower(_ manifest: FollowManifest?, in directory: String, _ status: ClusterStatus) -> LogFollower {

@@ -166,7 +166,7 @@ package final class LogFollower {
         guard new.isEmpty, logs.keys.allSatisfy(asked.contains) else { return .waiting("the shards have changed") }
         for (index, shard) in manifest.shards.enumerated() where !isWaitingToBegin(shard) {
             if progress == .current, unborn.contains(shard.name) {
-                progress = .waiting("the new shard \(shard.name) does not give its log yet")
+                progress = .waiting("the new shard \(shard.name) does not serve its log yet")
             }
             guard let genesis = status.geneses(of: shard.name).first, let log = logs[shard.name]?.log else {
                 if progress == .current, logs[shard.name] != nil { progress = .waiting("no replica of \(shard.name) answers") }

@@ -67,7 +67,7 @@ package final class LogTails {
         if download.log.lastSlot < last { try download.keepUp() }
         if download.log.lastSlot < last { try download.fetchFromAll() }
         guard download.log.lastSlot >= last || !download.isCompacted else {
-            return end(shard, "the nodes have dropped the entries behind slot \(download.log.lastSlot)")
+            return end(shard, "the nodes have dropped the entries after slot \(download.log.lastSlot)")
         }
         try download.fetch(through: last)
     }

@@ -51,7 +51,7 @@ package enum ScratchDirectory {
         var template = Array("\(parent)/\(prefix)XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
             let cause = OutputFile.failure("write into", parent)
-            throw .inputOutput("\(cause); set TMPDIR to a directory with room for the backup")
+            throw .inputOutput("\(cause); set TMPDIR to a directory with enough space for the backup")
         }
         return String(decoding: template.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     }

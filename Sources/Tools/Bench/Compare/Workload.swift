@@ -37,7 +37,7 @@ extension Workload {
     package static func named(_ names: [String]) throws(BenchFailure) -> [Workload] {
         try names.flatMap { $0 == "all" ? all.map(\.name) : [$0] }.distinct.map { name throws(BenchFailure) in
             if let workload = all.first(where: { $0.name == name }) { return workload }
-            throw .usage("'\(name)' is no workload: all, or some of \(allNames)")
+            throw .usage("'\(name)' is not a workload: use all, or some of \(allNames)")
         }
     }
 

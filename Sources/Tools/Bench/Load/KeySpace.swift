@@ -25,7 +25,7 @@ package struct KeySpace: Sendable {
             let words = part.split(separator: ":")
             let weight = words.count == 1 ? 1 : Int(words.last ?? "")
             guard (1...2).contains(words.count), let weight, weight > 0 else {
-                throw .usage("'\(part)' is no prefix with its weight: write a:9,b:1")
+                throw .usage("'\(part)' is not a prefix with a weight: write a:9,b:1")
             }
             prefixes.append(Prefix(String(words[0]), weight: weight))
         }

@@ -65,7 +65,7 @@ package struct LoadSettings: Sendable {
         try require(seconds > 0 && warmUp >= 0 && timeout > 0, "seconds and timeout: above 0")
         try require(peer == .redis || pipeline == 1, "etcd's gateway takes one request at a time on a connection")
         try require(
-            !isChecked || isFill || (pipeline == 1 && keys.count >= clients), "a checked load has one write under way for each client")
+            !isChecked || isFill || (pipeline == 1 && keys.count >= clients), "a checked load has one write in flight per client")
         try require(peer == .redis || command == nil, "etcd's gateway takes no Redis commands")
         try require(!isBatched || (rate == nil && !mix.modifies), "batches need a closed loop without read-modify-writes")
         return self

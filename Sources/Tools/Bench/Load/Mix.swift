@@ -29,7 +29,7 @@ package struct Mix: Hashable, Sendable, CustomStringConvertible {
             self.init("\(text) % reads", reads: percent)
         } else {
             let names = Self.named.map(\.description).joined(separator: ", ")
-            throw .usage("'\(text)' is no mix: one of \(names), or a percentage of reads")
+            throw .usage("'\(text)' is not a mix: use one of \(names), or a percentage of reads")
         }
     }
 

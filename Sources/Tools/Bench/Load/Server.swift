@@ -131,7 +131,7 @@ extension ClientFailure {
         case .closed: BenchFailure("\(endpoint) closed the connection")
         case .failed(let reason): BenchFailure("\(endpoint): \(reason)")
         case .malformed(let reply): reply.failure(at: endpoint)
-        case .tooLarge: BenchFailure("\(endpoint) sends too much")
+        case .tooLarge: BenchFailure("\(endpoint) sent a reply that is too large")
         }
     }
 }

@@ -97,7 +97,7 @@ package struct LoadReport {
                 HTML.section("In short", [HTML.cards(cards), HTML.table(rows)] + (result.errors.isEmpty ? [] : [HTML.table(errorRows)])),
                 HTML.section("Over time", [HTML.grid(Self.plotsOverTime(result.timeline))]),
                 HTML.section(
-                    "Latencies", note: "The share of operations that was answered within a time; each further nine takes as much room.",
+                    "Latencies", note: "The share of operations that was answered within a time; each additional nine has the same width.",
                     [HTML.grid([distribution])]),
                 HTML.section("Notes", [HTML.list(notes)]),
             ])

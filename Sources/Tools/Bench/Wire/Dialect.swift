@@ -31,7 +31,7 @@ package enum Response: Hashable {
 }
 
 extension MalformedReply {
-    func failure(at endpoint: Endpoint) -> BenchFailure { BenchFailure("\(endpoint) answers '\(start)': is it the server it should be?") }
+    func failure(at endpoint: Endpoint) -> BenchFailure { BenchFailure("\(endpoint) answers '\(start)': is this the right server?") }
 }
 
 /// The two kinds of requests for a key.

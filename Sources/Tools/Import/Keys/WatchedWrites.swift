@@ -27,7 +27,7 @@ struct WatchedWrites {
             // Split the batch: with many busy keys, a different one may change during each attempt.
             if writes.count > 1 { return try send(Array(writes[..<(writes.count / 2)])) + send(Array(writes[(writes.count / 2)...])) }
         }
-        throw ExitFailure.unavailable("\(KeyPlan.text(of: all[0].key)) changes all the time: stop its writers, and run the command again")
+        throw ExitFailure.unavailable("\(KeyPlan.text(of: all[0].key)) keeps changing: stop its writers, and run the command again")
     }
 
     /// Nil if the transaction was aborted.

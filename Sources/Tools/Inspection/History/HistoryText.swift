@@ -30,7 +30,7 @@ struct HistoryText: HistoryFormat {
 
     func ending(notes: [String]) -> String {
         let nothing = "no change of \(KeyText.quoted(Database.name(of: key))) in database \(Database(of: key).number)"
-        let hint = key.contains(UInt8(ascii: "*")) ? ". The name is no pattern: the view writes of decree sql finds keys" : ""
+        let hint = key.contains(UInt8(ascii: "*")) ? ". The name is not a pattern: the view writes of decree sql finds keys" : ""
         return ((hasLines ? [] : [nothing + hint]) + notes).map { PrintableText.line($0) + "\n" }.joined()
     }
 

@@ -95,7 +95,7 @@ package struct KeyHistory {
             try ReplayedChanges(of: key, in: table.name, repeatedUpTo: nil, names, output).list(log, in: replay, committing: table.commits)
         }
         if !areAllKnown {
-            output.notes.append("? is a value that only an older table could tell; that command may also have changed nothing")
+            output.notes.append("? is a value that can't be known without an older table; that command may also have changed nothing")
         }
         let reach =
             log.slotBeforeFirstEntry == .none

@@ -49,7 +49,7 @@ package struct JoinedCluster {
         let folder = (path as NSString).deletingLastPathComponent
         try OutputFile.makeDirectories(folder)
         try file.write(to: path)
-        output("\(path) has come from \(access.endpoint)")
+        output("\(path) was fetched from \(access.endpoint)")
     }
 
     /// Whether the existing file defines users. An invalid file counts as having none, since the received one has to replace it.

@@ -96,7 +96,7 @@ package struct BalanceRun {
         let keys = next.rows.keys(changedSince: try ParsedFile(path: path).rows).filter { !ClusterRows.remembered.contains($0) }
         guard !keys.isEmpty else { return }
         printNow(
-            "\(path) is read-only, so only the cluster changes. Give its source these lines, or the next decree apply takes them back:")
+            "\(path) is read-only, so only the cluster changes. Give its source these lines, or the next decree apply reverts them:")
         printLines(keys, of: next.rows)
     }
 

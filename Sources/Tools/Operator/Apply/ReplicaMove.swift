@@ -105,7 +105,7 @@ package struct ReplicaMove: Hashable, Sendable {
 
     /// The move's line in the plan.
     package var description: String {
-        guard !present.isEmpty else { return "\(shard): has no leader at the moment, so nobody knows where its replicas are" }
+        guard !present.isEmpty else { return "\(shard): has no leader at the moment, so its current replicas are unknown" }
         let before = present.map { presentWitnesses.contains($0) ? "\($0) (witness)" : $0 }
         let after = wanted.map { wantedWitnesses.contains($0) ? "\($0) (witness)" : $0 }
         let added = wanted.filter { after.contains($0) && !before.contains($0) }
