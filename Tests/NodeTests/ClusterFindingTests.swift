@@ -110,6 +110,12 @@ import Testing
         #expect(try findings(reports, withAdvice: true).contains { $0.contains("Saving the only copy") })
     }
 
+    @Test func adviceForDamagedReplicaCanBePasted() throws {
+        let damaged = status("dc3", role: "none", more: #""stoppedByDamage": "a row","#)
+        let found = try findings([status("dc1", role: "leader"), status("dc2", role: "follower"), damaged], withAdvice: true)
+        #expect(found.contains { $0.contains("--node dc3.") }, "\(found)")
+    }
+
     @Test func aReplicaThatChecksItsTableIsNotLost() throws {
         let checking = status("dc3", role: "none", more: #""isCheckingTable": true, "checkProgress": "step 2 of 4","#)
         let found = try findings([status("dc1", role: "leader"), status("dc2", role: "follower"), checking])

@@ -290,7 +290,7 @@ package struct ClusterDiagnosis {
             case .stoppedByDamage(let node, let reason):
                 (
                     .failure, "\(name(node)) has stopped its damaged \(replica) of \(names).",
-                    "If other nodes serve it, run decree replace --endpoint HOST:PORT --node \(name(node)). Otherwise stop that node first. \(reason)"
+                    "If other nodes serve it, run decree replace --endpoint HOST:PORT --node \(status.nodes[node].name). Otherwise stop that node first. \(reason)"
                 )
             case .checkingTable(let node, let progress, let stopsShard):
                 (

@@ -10,8 +10,8 @@ package struct SingleNodeSettings {
     let port: Int?
     /// 0 closes the port.
     let httpPort: Int?
-    package /// 0 closes the port.
-        let sentinelPort: Int?
+    /// 0 closes the port.
+    package let sentinelPort: Int?
     let clusterMode: ClusterMode?
     package let login: Login?
     /// Absolute, or `noSocket`.
