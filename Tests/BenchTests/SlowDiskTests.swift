@@ -6,7 +6,9 @@ import Testing
 @Suite("Delayed syncs")
 struct SlowDiskTests {
     @Test("A delay keeps its length", arguments: [1, 750, 1_000_000])
-    func syncDelayConvertsMicrosecondsToNanoseconds(count: Int) throws { #expect(try SyncDelay(microseconds: count)?.nanoseconds == UInt64(count) * 1000) }
+    func syncDelayConvertsMicrosecondsToNanoseconds(count: Int) throws {
+        #expect(try SyncDelay(microseconds: count)?.nanoseconds == UInt64(count) * 1000)
+    }
 
     @Test("Zero is no delay")
     func zeroMeansNoSyncDelay() throws { #expect(try SyncDelay(microseconds: 0) == nil) }

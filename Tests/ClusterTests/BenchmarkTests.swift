@@ -121,7 +121,8 @@ extension ClusterTests {
         #expect(report.notes.contains { $0.contains("no failover") })
     }
 
-    @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "etcd") != nil, "no etcd")) func comparisonSkipsWorkloadsThatEtcdCannotRun() throws {
+    @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "etcd") != nil, "no etcd"))
+    func comparisonSkipsWorkloadsThatEtcdCannotRun() throws {
         let options: String = "--systems etcd --workloads get get-pipelined hgetall --clients 2 --seconds 0.2 --keys 30"
         let report: FindingReport = try measure(Comparison.parse(words(options, ports: 113)).run)
         #expect(report.findings.map(\.scenario) == ["get"])

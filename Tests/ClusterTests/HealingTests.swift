@@ -39,7 +39,9 @@ extension ClusterTests {
             cluster.expect(cluster.process(node)?.poll() == nil, "the process has ended")
         }
 
-        @Test(.timeLimit(.minutes(5)), arguments: [1, 3]) func pipelineGetsAllRepliesWhileLeaderRebuildsItsTable(nodeCount: Int) async throws {
+        @Test(.timeLimit(.minutes(5)), arguments: [1, 3]) func pipelineGetsAllRepliesWhileLeaderRebuildsItsTable(nodeCount: Int)
+            async throws
+        {
             try await withCluster(try Cluster(nodeCount: nodeCount, shards: CheckedCluster.shard)) { cluster in
                 try Self.fill(cluster)
                 let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
@@ -99,7 +101,9 @@ extension ClusterTests {
         }
 
         /// The first node lags. Either its table has a flipped bit and the others have no table, or it is intact and the second is ruined.
-        @Test(.timeLimit(.minutes(5)), arguments: [true, false]) func salvageCombinesIntactTablesAndLogsOfAllNodes(hasOtherLogs: Bool) async throws {
+        @Test(.timeLimit(.minutes(5)), arguments: [true, false]) func salvageCombinesIntactTablesAndLogsOfAllNodes(hasOtherLogs: Bool)
+            async throws
+        {
             try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
                 try cluster.startServing()
                 for number in 40..<60 { cluster.insist("SET", "a:user:\(number):balance", "value\(number)") }
@@ -159,7 +163,8 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5)), arguments: [false, true]) func replicaStoppedByDamageCanBeReplacedOrMoved(isMoved: Bool) async throws {
+        @Test(.timeLimit(.minutes(5)), arguments: [false, true]) func replicaStoppedByDamageCanBeReplacedOrMoved(isMoved: Bool) async throws
+        {
             try await withCluster { cluster in
                 let node = cluster.nodes[2]
                 try cluster.startServing()
@@ -195,7 +200,9 @@ extension ClusterTests {
         }
 
         /// The damaged pages have valid checksums, as after a memory fault.
-        @Test(.timeLimit(.minutes(5)), arguments: ["backup", "verify"]) func damageFoundByBackupOrVerifyMakesNodeRebuildTable(tool: String) async throws {
+        @Test(.timeLimit(.minutes(5)), arguments: ["backup", "verify"]) func damageFoundByBackupOrVerifyMakesNodeRebuildTable(tool: String)
+            async throws
+        {
             try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
                 try Self.fill(cluster) {
                     try flipInIndex(Self.key, of: Self.table(cluster, 0))

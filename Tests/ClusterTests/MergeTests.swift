@@ -62,7 +62,9 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func applyWaitsForLeaderOfShardInEarlierSplitOrMerge(isRemoval: Bool) async throws {
+    @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func applyWaitsForLeaderOfShardInEarlierSplitOrMerge(isRemoval: Bool)
+        async throws
+    {
         try await withCluster(try Cluster(shards: "  low: { keys: ..m }\n  high: { keys: m.. }")) { cluster in
             try cluster.startServing(seconds: 30)
             let merged = "  low: { keys: ..m, into: high }\n  high: { keys: '*' }"

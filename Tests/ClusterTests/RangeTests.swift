@@ -49,7 +49,9 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2)), arguments: [false, true]) func restoreRefusesClusterFileWithDifferentSplitSource(wasSplit: Bool) async throws {
+    @Test(.timeLimit(.minutes(2)), arguments: [false, true]) func restoreRefusesClusterFileWithDifferentSplitSource(wasSplit: Bool)
+        async throws
+    {
         let (own, other) = wasSplit ? (Self.split, Self.apart) : (Self.apart, Self.split)
         try await withCluster(try Cluster(nodeCount: 1, shards: own)) { cluster in
             let (node, backup) = (cluster.nodes[0], cluster.directory + "/backup")

@@ -3,7 +3,8 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(2)), arguments: ["path", "abstract name"]) func nodeNotifiesServiceManagerOfItsState(kind: String) async throws
+    @Test(.timeLimit(.minutes(2)), arguments: ["path", "abstract name"]) func nodeNotifiesServiceManagerOfItsState(kind: String)
+        async throws
     {
         try await withCluster { cluster in
             let name = kind == "path" ? cluster.directory + "/notify" : "@decree-\(UUID().uuidString)"

@@ -3,7 +3,8 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(2)), arguments: [SIGKILL, SIGTERM]) func verifyWritesNothingAndWorksOnReadOnlyDisk(signal: Int32) async throws {
+    @Test(.timeLimit(.minutes(2)), arguments: [SIGKILL, SIGTERM]) func verifyWritesNothingAndWorksOnReadOnlyDisk(signal: Int32) async throws
+    {
         try await withCluster { cluster in
             let node = cluster.nodes[0]
             let data = cluster.data(of: node)

@@ -139,7 +139,9 @@ import Testing
         #expect(try ScriptShard().evaluate(fill + search).reply == ":600\r\n")
     }
 
-    @Test(arguments: [["PFCOUNT"], ["PFMERGE", "a"]], [8, 9]) func hyperLogLogMergeOfManyKeysRunsAsProcedure(words: [String], keyCount: Int) throws {
+    @Test(arguments: [["PFCOUNT"], ["PFMERGE", "a"]], [8, 9]) func hyperLogLogMergeOfManyKeysRunsAsProcedure(words: [String], keyCount: Int)
+        throws
+    {
         let client = try TestClient()
         try client.send(request(words + (0..<keyCount).map { "a\($0)" }))
         #expect(client.service.requests.map { if case .command(.mutation(.procedure)) = $0 { true } else { false } } == [keyCount > 8])

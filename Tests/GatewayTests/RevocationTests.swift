@@ -89,7 +89,8 @@ import Testing
         #expect(client.service.requests.count == count)
     }
 
-    @Test(arguments: [nil, "off nopass ~* +@all"] as [String?]) func blockedClientIsClosedWhenUserIsDeletedOrDisabled(rules: String?) throws {
+    @Test(arguments: [nil, "off nopass ~* +@all"] as [String?]) func blockedClientIsClosedWhenUserIsDeletedOrDisabled(rules: String?) throws
+    {
         client.service.answersAtOnce = false
         try client.send("BLPOP jobs 0\r\nSET jobs 1\r\n")
         try give(rules)
@@ -123,7 +124,9 @@ import Testing
         #expect(client.service.waitingCount == 0)
     }
 
-    @Test(arguments: ["SET secret 1", "MULTI\r\nSET secret 1\r\nEXEC"]) func permissionsAreRecheckedAfterClientPause(commands: String) throws {
+    @Test(arguments: ["SET secret 1", "MULTI\r\nSET secret 1\r\nEXEC"]) func permissionsAreRecheckedAfterClientPause(commands: String)
+        throws
+    {
         _ = try admin.ask("CLIENT", "PAUSE", "100000", "WRITE")
         try client.send(commands + "\r\n")
         try give("on nopass ~mine +@all")

@@ -96,7 +96,8 @@ import Testing
         let ballot = Ballot(round: 1, node: n2)
         func accept(_ slot: UInt64) -> Message {
             let entry = Entry(ballot: ballot, stamp: Stamp(rawValue: 1), content: .command(Array(repeating: 1, count: 1000)))
-            return .accept(Accept(ballot: ballot, ballotFirstSlot: Slot(8), chosenUpTo: Slot(slot - 1), first: Slot(slot), entries: [entry]))
+            return .accept(
+                Accept(ballot: ballot, ballotFirstSlot: Slot(8), chosenUpTo: Slot(slot - 1), first: Slot(slot), entries: [entry]))
         }
         for slot in 8...20 { fixture.handle(accept(UInt64(slot)), from: n2, at: n1) }
         #expect(fixture[n1].load.logBytes <= 4 * settings.leaderLogBytesMax + 1032)

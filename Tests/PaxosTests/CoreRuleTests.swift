@@ -260,7 +260,8 @@ extension Message {
         fixture.handle(
             .accept(Accept(ballot: old, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: both)), from: n2, at: n1)
         fixture.handle(
-            .accept(Accept(ballot: new, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry(new, "c", stamp: 900)])),
+            .accept(
+                Accept(ballot: new, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry(new, "c", stamp: 900)])),
             from: n3, at: n1)
         try fixture.settle { _ in true }
         try fixture.elect(n1)

@@ -16,7 +16,9 @@ import Testing
         }
     }
 
-    @Test(arguments: Fault.allCases, [3, 5] as [UInt16]) func faultyHolderPausesWritesOnceForLessThanTwoLeases(fault: Fault, count: UInt16) throws {
+    @Test(arguments: Fault.allCases, [3, 5] as [UInt16]) func faultyHolderPausesWritesOnceForLessThanTwoLeases(fault: Fault, count: UInt16)
+        throws
+    {
         var fixture = try Fixture.steady(count)
         if fault == .stalledLedger { fixture.stalled = [n3] }
         let pause = try fixture.write(at: n1, losing: fault.loses)

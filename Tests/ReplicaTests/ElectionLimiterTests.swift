@@ -68,7 +68,9 @@ import Testing
     }
 
     /// A node that a CPU quota stops for 90 ms at a time is starved. One that takes a step every 10 ms is only busy.
-    @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func lateNodeCountsAsStarvedOnlyIfItWasStalled(gap: Int64, starvation: Int64) throws {
+    @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func lateNodeCountsAsStarvedOnlyIfItWasStalled(gap: Int64, starvation: Int64)
+        throws
+    {
         let clock = try LoneShard()
         let leases = SharedLeases(process: 1, backoffGroupCountThreshold: 0)
         _ = leases.registerForSharedHeartbeats(ofShard: 0)

@@ -485,7 +485,8 @@ struct KeySenderTests {
         #expect(move.sender.replicatedStage == .copying)
     }
 
-    @Test(arguments: [1, 45], [false, true]) func onlyACollectionWithMissingElementsTriggersADamageCheck(count: Int, isDamaged: Bool) throws {
+    @Test(arguments: [1, 45], [false, true]) func onlyACollectionWithMissingElementsTriggersADamageCheck(count: Int, isDamaged: Bool) throws
+    {
         let move = try Move()
         try move.source.run(.request("RPUSH ? ?", [Self.key], (1...count).map { [UInt8($0)] }))
         move.distort = { _, outcome in

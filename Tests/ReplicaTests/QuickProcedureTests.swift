@@ -374,7 +374,9 @@ private final class Leader {
     }
 
     /// Without a position, as from a node that does not know the feature level.
-    @Test(arguments: [nil, Procedure.Position.amongCommands]) func fullDiskGivesEveryWritingScriptADefiniteError(position: Procedure.Position?)
+    @Test(arguments: [nil, Procedure.Position.amongCommands]) func fullDiskGivesEveryWritingScriptADefiniteError(
+        position: Procedure.Position?
+    )
         throws
     {
         let leader = try Leader()

@@ -467,7 +467,8 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["key 1", "script", "key 2"])
     }
 
-    @Test(arguments: [nil, Procedure.Position.amongCommands]) func laterLocksWaitForAScriptThatALockBlocked(at: Procedure.Position?) throws {
+    @Test(arguments: [nil, Procedure.Position.amongCommands]) func laterLocksWaitForAScriptThatALockBlocked(at: Procedure.Position?) throws
+    {
         let leader = try Leader()
         leader.lock("k", number: 1)
         leader.sendScript("script", key: "k", at: at, connection: 1)

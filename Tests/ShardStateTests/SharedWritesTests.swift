@@ -79,7 +79,9 @@ private struct SharingShard {
         #expect(shard.late == [.transaction(Array(repeating: .integer(1), count: 7))])
     }
 
-    @Test(arguments: ["EXPIRE # 9", "SETBIT # 5 1"], [false, true]) func changesOfManyLongStringsAreAppliedInSteps(line: String, haveWaited: Bool)
+    @Test(arguments: ["EXPIRE # 9", "SETBIT # 5 1"], [false, true]) func changesOfManyLongStringsAreAppliedInSteps(
+        line: String, haveWaited: Bool
+    )
         throws
     {
         var shard = try SharingShard()

@@ -164,7 +164,8 @@ import Testing
         #expect(1000 - limit.workLeft < 15 * names.count, "each reading of a field costs 11")
     }
 
-    @Test(arguments: ["", "1", "0000000000", "OOOOO", String(repeating: "0", count: 100)]) func corruptOrderLosesNoField(text: String) throws
+    @Test(arguments: ["", "1", "0000000000", "OOOOO", String(repeating: "0", count: 100)]) func corruptOrderLosesNoField(text: String)
+        throws
     {
         try set(names)
         var (staged, hash) = (StagedRows(over: table.rows), try row("h"))

@@ -73,7 +73,9 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         return shard
     }
 
-    @Test(arguments: [2000, 4000], [EntryRules.fifth, .seventh]) func unsplittablePrepareHasAWorkLimitFromLevelSeven(count: Int, rules: EntryRules)
+    @Test(arguments: [2000, 4000], [EntryRules.fifth, .seventh]) func unsplittablePrepareHasAWorkLimitFromLevelSeven(
+        count: Int, rules: EntryRules
+    )
         throws
     {
         var shard = try shardWithList(of: count, rules: rules)

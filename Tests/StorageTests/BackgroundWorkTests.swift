@@ -201,7 +201,9 @@ import Testing
         replica.close()
     }
 
-    @Test(arguments: [(0, 1), (3, 4), (1000, 600)]) func releaseOfFreeMemoryWaitsForALullOfLimitedLength(busySeconds: Int, waitedSeconds: Int) {
+    @Test(arguments: [(0, 1), (3, 4), (1000, 600)]) func releaseOfFreeMemoryWaitsForALullOfLimitedLength(
+        busySeconds: Int, waitedSeconds: Int
+    ) {
         var lull: IdleWait? = IdleWait(cpuTime: .zero)
         var seconds = 0
         while let waiting = lull {

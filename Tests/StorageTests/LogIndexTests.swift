@@ -58,7 +58,9 @@ import Testing
 
     private func verdict() throws -> LogIndexVerdict { try Connection(path: path, access: .readOnly, busyTimeout: 0).auditLogIndex() }
 
-    @Test(arguments: Damage.allCases, [true, false]) func damagedWALIndexCausesNoStaleReadOrLostCommit(damage: Damage, readsFirst: Bool) throws {
+    @Test(arguments: Damage.allCases, [true, false]) func damagedWALIndexCausesNoStaleReadOrLostCommit(damage: Damage, readsFirst: Bool)
+        throws
+    {
         // This connection keeps the index alive after the writer closes, as a shell does.
         let holder = try Connection(path: path, access: .readWrite, busyTimeout: 0)
         do {

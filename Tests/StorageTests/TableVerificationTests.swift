@@ -20,7 +20,9 @@ import Testing
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 7")
     }
 
-    @Test(arguments: [false, true], [false, true]) func onlyAQuorumVerifiedSnapshotCoversAGapInTheLog(isAgreed: Bool, isRunning: Bool) throws {
+    @Test(arguments: [false, true], [false, true]) func onlyAQuorumVerifiedSnapshotCoversAGapInTheLog(isAgreed: Bool, isRunning: Bool)
+        throws
+    {
         try fill(agreesOnSnapshot: isAgreed)
         try editFile(replicas.tablePath()) { $0.replace(Data("value15".utf8), with: Data("valuf15".utf8)) }
         let found =

@@ -15,7 +15,8 @@ import Testing
         #expect(!CopiedSplits(files).areConsistent)
     }
 
-    @Test(arguments: [false, true], [false, true]) func copiesFitOnlyIfBothOrNeitherSawMoveViaRemovedShard(hasLeft: Bool, hasArrived: Bool) {
+    @Test(arguments: [false, true], [false, true]) func copiesFitOnlyIfBothOrNeitherSawMoveViaRemovedShard(hasLeft: Bool, hasArrived: Bool)
+    {
         let (removed, keys) = (ShardID(name: "removed").rawValue, KeyBounds(lower: [107], upper: [109]))
         var low = [KeyTransfer(.first, keys: KeyBounds(lower: [], upper: [109]), attempt: 0, stage: .finished)]
         var high = [KeyTransfer(.first, keys: KeyBounds(lower: [109], upper: nil), attempt: 0, stage: .finished)]

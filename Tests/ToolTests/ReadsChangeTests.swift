@@ -58,7 +58,9 @@ import Testing
         #expect(check(running, next).blocker(status(running, level: 3, down: "dc2"))?.contains("dc2 does not answer") == true)
     }
 
-    @Test(arguments: ["64Mi", "64mb", "64 MiB", "64mib", "64MiB", "67108864"]) func newSizeUnitIsRefusedWhilePossiblyOldNodeIsDown(size: String) throws {
+    @Test(arguments: ["64Mi", "64mb", "64 MiB", "64mib", "64MiB", "67108864"]) func newSizeUnitIsRefusedWhilePossiblyOldNodeIsDown(
+        size: String
+    ) throws {
         let running = try file()
         let next = try ParsedFile(text: running.text + "\nlimits: { cache-bytes: \(size), snapshots: 2 }")
         #expect((check(running, next).blocker(status(running, level: 3, down: "dc2")) == nil) == ["64MiB", "67108864"].contains(size))

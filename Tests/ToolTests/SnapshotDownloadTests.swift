@@ -122,7 +122,8 @@ struct SnapshotDownloadTests {
         #expect(node.requests.filter { $0[0] != "READ" } == [["a"], ["b"]])
     }
 
-    @Test(arguments: ["BUSY try again", "ERR it is not kept any more"]) func persistentRefusalFailsBackupWithItsMessage(text: String) throws {
+    @Test(arguments: ["BUSY try again", "ERR it is not kept any more"]) func persistentRefusalFailsBackupWithItsMessage(text: String) throws
+    {
         let node = try OneNode()
         node.refusal = { offset, _ in offset > 3 * OneNode.chunkBytes ? text : nil }
         let failure = #expect(throws: ExitFailure.self) { try node.backUp() }

@@ -113,7 +113,8 @@ import Testing
                 Entry(
                     ballot: ballot, stamp: .zero, content: .command(Array(repeating: UInt8(number), count: 1_000_000 * number)))
             }
-            let large = Message.accept(Accept(ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: entries))
+            let large = Message.accept(
+                Accept(ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: entries))
             try await waitForStream(from: nodes[0], to: id(2))
             try await waitForStream(from: nodes[1], to: id(1))
             try await nodes[0].send(large, to: id(2))

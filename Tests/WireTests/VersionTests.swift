@@ -18,8 +18,9 @@ import Testing
         try receiver.heard(sender.hello, from: one)
     }
 
-    @Test(arguments: 1...20 as ClosedRange<UInt64>, [4, 5] as [UInt8]) func everyMessageRoundTripsInNewerVersions(seed: UInt64, newest: UInt8) throws
-    {
+    @Test(arguments: 1...20 as ClosedRange<UInt64>, [4, 5] as [UInt8]) func everyMessageRoundTripsInNewerVersions(
+        seed: UInt64, newest: UInt8
+    ) throws {
         let receiver = FrameCodec(cluster: cluster(), node: two, newestVersion: newest)
         try sender.heard(receiver.hello, from: two)
         try receiver.heard(sender.hello, from: one)

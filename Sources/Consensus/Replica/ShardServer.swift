@@ -64,7 +64,8 @@ package final class ShardServer: CommandExecutor {
             Group(
                 state: recovered, appliedUpTo: appliedUpTo, rolledUpTo: rolledUpTo, firstMembers: settings.bootstrapMembers,
                 otherNodes: settings.nodesWithoutReplica, preferredLeader: settings.shard.preferredLeader, settings: groupSettings,
-                ticket: leases?.registerForSharedHeartbeats(ofShard: ordinal), random: timing.random(), earlierProcessesEndedBy: earlierProcessesEndedBy,
+                ticket: leases?.registerForSharedHeartbeats(ofShard: ordinal), random: timing.random(),
+                earlierProcessesEndedBy: earlierProcessesEndedBy,
                 at: timing.now),
             settings: settings, recovered: recovered, ledger: ledger, table: table, network: network, timing: timing,
             elections: elections, leases: leases ?? SharedLeases(process: 0))

@@ -17,7 +17,9 @@ extension ClusterDescription {
     }
 
     /// Whether `other` has the same encryption settings and users.
-    package func hasAccess(of other: ClusterDescription) -> Bool { encryption == other.encryption && usersWithoutLineNumber == other.usersWithoutLineNumber }
+    package func hasAccess(of other: ClusterDescription) -> Bool {
+        encryption == other.encryption && usersWithoutLineNumber == other.usersWithoutLineNumber
+    }
 
     /// The users without their line number, for comparison.
     private var usersWithoutLineNumber: UsersSource? { if case .text(let text, _) = users { .text(text, firstLine: 0) } else { users } }

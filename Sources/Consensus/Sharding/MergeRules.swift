@@ -62,7 +62,9 @@ struct MergeRules {
             if shard.target != nil, line.target != shard.target || !line.keys.hasSameKeys(as: shard.keys) {
                 return "it undoes the merge of \(shard.name): \(keeping), and split the merged shard instead"
             }
-            guard !line.isSplitCancelled, !next.history.firstRange(of: line).hasSameKeys(as: history.firstRange(of: shard)) else { continue }
+            guard !line.isSplitCancelled, !next.history.firstRange(of: line).hasSameKeys(as: history.firstRange(of: shard)) else {
+                continue
+            }
             return
                 "it gives \(shard.name) other keys than splits and merges can: a new shard names after from: the one that has its keys now"
         }

@@ -132,6 +132,7 @@ package struct RDBFileReader {
     private func problem(_ error: any Error) -> any Error {
         guard error is RequestError else { return error }
         guard reader.didReadPastEnd else { return RDBFileProblem(text: "is damaged before byte \(offset). Take another copy") }
-        return RDBFileProblem(text: "is cut off or damaged: a record that begins before byte \(offset) reaches past its end. Take another copy")
+        return RDBFileProblem(
+            text: "is cut off or damaged: a record that begins before byte \(offset) reaches past its end. Take another copy")
     }
 }

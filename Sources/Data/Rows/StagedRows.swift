@@ -169,7 +169,9 @@ package struct StagedRows: Rows {
 extension StagedRows {
     package var nextCollection: UInt64 { StagedChanges.firstTemporaryID + createdCollectionCount }
 
-    package mutating func reserveCollection() -> UInt64 { StagedChanges.firstTemporaryID + exchange(&createdCollectionCount, with: createdCollectionCount + 1) }
+    package mutating func reserveCollection() -> UInt64 {
+        StagedChanges.firstTemporaryID + exchange(&createdCollectionCount, with: createdCollectionCount + 1)
+    }
 
     package func collection(of key: [UInt8]) throws -> Collection? {
         guard let index = changes.index(of: key) else { return isCleared ? nil : try base.collection(of: key) }

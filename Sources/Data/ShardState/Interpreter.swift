@@ -180,7 +180,8 @@ package struct Interpreter: Hashable, Sendable {
 
     /// Answers queries other than reads of named keys. It is not inlined, so that those reads avoid its runtime lookup of the `Keyspace`
     /// type.
-    @inline(never) private func answerShardQuery(_ query: Query, from rows: some ReadableRows, at time: UInt64, _ budget: AnswerBudget) throws
+    @inline(never) private func answerShardQuery(_ query: Query, from rows: some ReadableRows, at time: UInt64, _ budget: AnswerBudget)
+        throws
         -> Outcome
     {
         switch query {

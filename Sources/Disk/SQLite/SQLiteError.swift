@@ -35,7 +35,8 @@ struct SQLiteError: CustomStringConvertible {
             switch code {
             case Self.pageMismatch: "a page does not match its sum"
             case Self.indexMismatch: "its -shm does not match its -wal, and is made again when the file is next opened"
-            case Self.unsupportedCall: "this system's SQLite \(SQLiteLibrary.version) uses its files in a way that this decree does not support"
+            case Self.unsupportedCall:
+                "this system's SQLite \(SQLiteLibrary.version) uses its files in a way that this decree does not support"
             default: message
             }
     }
@@ -59,7 +60,9 @@ struct SQLiteError: CustomStringConvertible {
     }
 
     /// Whether a view or index that a user added may be the cause: one that needs a newer SQLite, or a function that only the shell has.
-    var mayBeFromUserSchemaObject: Bool { ["malformed database schema", "unknown function", "no such collation"].contains(where: message.hasPrefix) }
+    var mayBeFromUserSchemaObject: Bool {
+        ["malformed database schema", "unknown function", "no such collation"].contains(where: message.hasPrefix)
+    }
 
     /// Whether SQLite may have failed to create a file. It then retries read-only, and so loses the original cause.
     var mayBeFailedCreation: Bool { code & 0xFF == SQLITE_CANTOPEN || code & 0xFF == SQLITE_READONLY }

@@ -93,7 +93,8 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case .full: self.init(.full, "\(path): no room on the disk; make room and start again")
         case .damaged:
             let advice = path.hasSuffix("ledger.sqlite") ? "; " + Self.mustNotVote(path) : ""
-            let hint = error.mayBeFromUserSchemaObject ? " (if somebody has added a view or an index, first drop it with the same sqlite3)" : ""
+            let hint =
+                error.mayBeFromUserSchemaObject ? " (if somebody has added a view or an index, first drop it with the same sqlite3)" : ""
             self.init(.damaged, "\(path) is damaged: \(error)\(hint)\(advice)")
             isLedgerPageDamage = !advice.isEmpty
         // The failed connection deleted the companion files that it had created, so a few inodes may be free again.

@@ -107,7 +107,8 @@ package struct Authority: Sendable {
             }
             let known = RFC5280Policy().verifyingCriticalExtensions + TLSExtensionsPolicy().verifyingCriticalExtensions
             if let unknown = certificate.extensions.first(where: { $0.critical && !known.contains($0.oid) }) {
-                return "\(name) has the critical extension \(unknown.oid), which nodes do not know: reissue it with that extension not marked critical"
+                return
+                    "\(name) has the critical extension \(unknown.oid), which nodes do not know: reissue it with that extension not marked critical"
             }
         }
         return "\(own) \(otherwise)"

@@ -92,7 +92,8 @@ public struct DecreeStore: Sendable {
             }
             pause = min(pause * 2, Self.pauseMax)
         }
-        throw DecreeError(.unavailable, "other clients changed the keys of this transaction \(Self.attemptsMax) times: nothing has happened")
+        throw DecreeError(
+            .unavailable, "other clients changed the keys of this transaction \(Self.attemptsMax) times: nothing has happened")
     }
 
     /// Runs a command and returns its outcome. A failure is thrown.

@@ -100,7 +100,9 @@ package final class RunningNode: Sendable {
         log.notice("serving clients on \(node.client), peers on \(node.peer)")
         if let sentinel = node.sentinel { log.notice("answering as a Sentinel on \(sentinel)") }
         if let socket = node.socket { log.notice("accepting clients at \(socket.path), mode \(socket.modeText)") }
-        if protection.admitted(users).isOpen, !cluster.needsClientCertificates { log.notice("no password: \(AccessFiles.openAccessWarning(node))") }
+        if protection.admitted(users).isOpen, !cluster.needsClientCertificates {
+            log.notice("no password: \(AccessFiles.openAccessWarning(node))")
+        }
         if let warning = cluster.peerWarning(of: [node]) { log.warning("\(warning)") }
         if users.locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }
         for warning in AccessFiles.warnings(of: cluster, at: configurationPath) { log.warning("\(warning)") }

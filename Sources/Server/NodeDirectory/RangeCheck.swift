@@ -60,7 +60,9 @@ package struct RangeCheck {
                 return
                     "\(receiver.name) has got its keys from \(shard.name), and the cluster file names another shard: write from: \(shard.name)"
             }
-            if cluster.history.firstKey(of: receiver) != transfer.keys.lower { return rangeMismatchMessage(of: receiver, than: transfer.keys) }
+            if cluster.history.firstKey(of: receiver) != transfer.keys.lower {
+                return rangeMismatchMessage(of: receiver, than: transfer.keys)
+            }
         }
         guard let own = transfers.incoming else { return nil }
         let firstKey = cluster.history.firstKey(of: shard)

@@ -123,7 +123,8 @@ package struct NodeRoutes: Sendable {
     private func endpointFirst(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
         do throws(QueryError) { return try throughEndpoint(target, entry) } catch {
             guard entry.advertised != .otherNode, target.address != entry.endpoint,
-                error.kind != .unreachableViaRelay || table.way(to: target) == nil, let found = try? direct(target), fits(found.status, target)
+                error.kind != .unreachableViaRelay || table.way(to: target) == nil, let found = try? direct(target),
+                fits(found.status, target)
             else { throw error }
             return found
         }

@@ -84,7 +84,8 @@ struct ChangeFollower {
             return current.offset - own.offset
         } catch {
             throw ExitFailure.unavailable(
-                "can't confirm that all of the source's changes have arrived: \(error). Try again, or keep the changes received so far with --without-source")
+                "can't confirm that all of the source's changes have arrived: \(error). Try again, or keep the changes received so far with --without-source"
+            )
         }
     }
 
@@ -112,7 +113,8 @@ struct ChangeFollower {
             let behind = spool.end - offset
             progress.print(
                 trouble.map { "has lost the source, and tries again: \($0)" }
-                    ?? "follows: \(counted(count, "change")) written, \(ThrottledProgressLine.size(behind)) behind, lag \(ThrottledProgressLine.time(lag))")
+                    ?? "follows: \(counted(count, "change")) written, \(ThrottledProgressLine.size(behind)) behind, lag \(ThrottledProgressLine.time(lag))"
+            )
             if !hasMore, !isOver(offset) { spool.wait() }
         } while !isOver(commands.offset)
     }

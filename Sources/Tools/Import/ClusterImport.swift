@@ -91,7 +91,9 @@ package final class ClusterImport {
     }
 
     private func snapshot(of server: SourceServer, to path: String) throws -> (ReplicationStream, ImportState.Replication)? {
-        if let taken = try server.snapshot(to: path, progress: { progress.print("has received \(ThrottledProgressLine.size($0))") }) { return taken }
+        if let taken = try server.snapshot(to: path, progress: { progress.print("has received \(ThrottledProgressLine.size($0))") }) {
+            return taken
+        }
         // Scans would overwrite the cluster's keys with their older values.
         guard !target.includes(server) else {
             throw ExitFailure.usage("--from: \(server.address) leads to the same cluster as --endpoint. Name the server of Redis")
@@ -267,7 +269,9 @@ package final class ClusterImport {
             state.replication = try? server.replication()
             return nil
         }
-        if server.hasMinReplicasToWrite { printNow("\(server.address) counts the import for min-replicas-to-write: raise that by 1 meanwhile") }
+        if server.hasMinReplicasToWrite {
+            printNow("\(server.address) counts the import for min-replicas-to-write: raise that by 1 meanwhile")
+        }
         state.replication = replication
         state.listsAllHeldKeys = true
         return stream
@@ -348,7 +352,8 @@ package final class ClusterImport {
         guard !missing.isEmpty else {
             return printNow("the import is complete \(outcome): cluster \(target.cluster.name) has \(counted(count, "key"))")
         }
-        printNow("this part of the Redis Cluster is imported \(outcome). These primaries are not cut over yet: \(SlotOwnership.list(missing))")
+        printNow(
+            "this part of the Redis Cluster is imported \(outcome). These primaries are not cut over yet: \(SlotOwnership.list(missing))")
     }
 
     /// Ends an import that can't be cut over. If its folder is lost, the import is found by its claim in the cluster.

@@ -69,7 +69,8 @@ struct ImportState: Codable, Hashable {
     }
 
     /// Advice for an import that can't continue. It qualifies `--flush`, which would also delete keys that no source has.
-    static let startOverAdvice: String = "begin anew, with --flush if the cluster has only this source's keys, and otherwise after --abandon"
+    static let startOverAdvice: String =
+        "begin anew, with --flush if the cluster has only this source's keys, and otherwise after --abandon"
 
     /// Part of the markers' names.
     let id: String

@@ -59,7 +59,8 @@ final class ReplicaLink: Sendable {
         if let offset = server.failoverOffset(of: replication.id), 0..<next ~= offset {
             guard hasNoChange(inLast: next - offset) else {
                 throw ExitFailure.unavailable(
-                    "\(server.address) has lost \(next - offset) bytes of changes in a failover, which the import had already received. \(advice)")
+                    "\(server.address) has lost \(next - offset) bytes of changes in a failover, which the import had already received. \(advice)"
+                )
             }
             next = offset
         }

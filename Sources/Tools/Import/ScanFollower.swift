@@ -92,7 +92,8 @@ struct ScanFollower {
         try writer.save()
         try drain()
         if scan.changeCount > 0 {
-            printNow("follows: \(counted(scan.changeCount, "changed key")) written, lag \(ThrottledProgressLine.time(start.duration(to: .now)))")
+            printNow(
+                "follows: \(counted(scan.changeCount, "changed key")) written, lag \(ThrottledProgressLine.time(start.duration(to: .now)))")
         }
     }
 

@@ -23,7 +23,9 @@ package struct PastLogs {
             let scratch = SQLScratch(in: directory)
             let source = try SQLSource(path, scratch)
             let stretches = try source.shards().withKeys.compactMap(\.replica).map { try Self.stretch(of: $0, scratch) }
-            generations = [ContinuousBackupLogs.Generation(cluster: source.cluster, stretches: stretches, times: 0...0, isContinuation: false)]
+            generations = [
+                ContinuousBackupLogs.Generation(cluster: source.cluster, stretches: stretches, times: 0...0, isContinuation: false)
+            ]
             (warnings, hold) = ([], nil)
         case .backup, .file, .tableWithoutLog:
             throw ExitFailure.configuration("\(path) has no log: name the directory of a node, or of decree backup --follow")
@@ -31,7 +33,7 @@ package struct PastLogs {
     }
 
     private static func stretch(of replica: StoredReplica, _ scratch: SQLScratch) throws -> LogStretch {
-        let copy = try NodeLog(of: replica, through: replica.chosenUpTo, at: try scratch.path())
+        let copy = try ReplicaLogCopy(of: replica, through: replica.chosenUpTo, at: try scratch.path())
         let oldest = BackupTable(path: try scratch.path(), environment: ScratchReplay.environment)
         let stamp = copy.log.slotBeforeFirstEntry == .none ? .zero : try copy.firstStamp ?? replica.table().lastAppliedStamp
         return LogStretch(

@@ -149,7 +149,9 @@ final class ShardReplay: WriteObserver {
                 }
             }
             let keys = operation.writtenKeys.filter { former.contains($0) && !former.isWrittenSince($0) }
-            if !keys.isEmpty, !operation.commandNames.contains(where: Self.consumingCommands.contains) { keys.forEach(former.markAsWritten) }
+            if !keys.isEmpty, !operation.commandNames.contains(where: Self.consumingCommands.contains) {
+                keys.forEach(former.markAsWritten)
+            }
         }
     }
 }

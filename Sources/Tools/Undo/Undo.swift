@@ -41,7 +41,9 @@ package struct Undo {
                 let toolKeys = ToolKeys()
                 let past = try UndoReplay(
                     choice, in: logs, tails, toolKeys, report, now: UInt64(clamping: target.time()), directory: directory)
-                let keys = (past.former.keys + past.keysWithUnknownFormerValue.filter { !past.former.contains($0) }).sorted { $0.precedes($1) }
+                let keys = (past.former.keys + past.keysWithUnknownFormerValue.filter { !past.former.contains($0) }).sorted {
+                    $0.precedes($1)
+                }
                 var undo = Undo(
                     options: options, choice: choice, target: target, report: report, toolKeys: toolKeys, past: past, keys: keys)
                 try undo.run(tails)
@@ -69,7 +71,8 @@ package struct Undo {
     }
 
     private func isConflict(_ key: Key) -> Bool {
-        !options.overwritesConflicts && (past.former.isWrittenSince(key) || past.later.hasWritten(key) || past.later.mayHaveMissedWrites(key))
+        !options.overwritesConflicts
+            && (past.former.isWrittenSince(key) || past.later.hasWritten(key) || past.later.mayHaveMissedWrites(key))
     }
 
     private func plan(_ tails: LogTails) throws -> [UndoAction] {

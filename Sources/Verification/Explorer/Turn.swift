@@ -215,7 +215,8 @@ extension Envelope {
             saying(
                 .heartbeat(
                     Heartbeat(
-                        ballot: message.ballot, ballotFirstSlot: message.ballotFirstSlot, chosenUpTo: message.chosenUpTo, sentAt: message.sentAt,
+                        ballot: message.ballot, ballotFirstSlot: message.ballotFirstSlot, chosenUpTo: message.chosenUpTo,
+                        sentAt: message.sentAt,
                         lease: message.lease, lastAcknowledged: message.lastAcknowledged, answeredProbe: nil,
                         quiescenceOffer: message.quiescenceOffer)))
         case .heartbeatReply(let message):

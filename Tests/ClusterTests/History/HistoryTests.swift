@@ -304,7 +304,9 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func keyRestoreDoesNotRetryWriteWithUnknownOutcome(disconnects: Bool) async throws {
+        @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func keyRestoreDoesNotRetryWriteWithUnknownOutcome(disconnects: Bool)
+            async throws
+        {
             let shard = "  low: { keys: \"*\", leader: dc2 }"
             try await withCluster(try Cluster(shards: shard, settings: "request-timeout: 2s")) { cluster in
                 try cluster.startAll()

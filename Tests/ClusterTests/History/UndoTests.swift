@@ -131,7 +131,9 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5)), arguments: ["FLUSHDB", "FLUSHALL"]) func undoOfFlushRestoresAllTypesButKeepsLaterWrites(flush: String)
+        @Test(.timeLimit(.minutes(5)), arguments: ["FLUSHDB", "FLUSHALL"]) func undoOfFlushRestoresAllTypesButKeepsLaterWrites(
+            flush: String
+        )
             async throws
         {
             try await withFollowedNode { cluster, _ in

@@ -71,7 +71,8 @@ extension Group {
     }
 
     mutating func handle(_ message: Accept, from leader: NodeID, _ now: Instant, _ output: inout Output) {
-        guard !message.entries.isEmpty, message.first >= message.ballotFirstSlot, message.entries.allSatisfy({ $0.ballot == message.ballot })
+        guard !message.entries.isEmpty, message.first >= message.ballotFirstSlot,
+            message.entries.allSatisfy({ $0.ballot == message.ballot })
         else { return }
         guard follow(message.ballot, first: message.ballotFirstSlot, leader: leader, now, &output) else { return }
         let last = message.first.advanced(by: message.entries.count - 1)

@@ -4,7 +4,8 @@ extension Group {
     var tableHasCapacity: Bool {
         let count = unappliedCount
         return count == 0
-            || count <= settings.applyingEntriesMax * 4 && log.byteCount <= min(2 * settings.leaderLogBytesMax, settings.followerLogBytesMax)
+            || count <= settings.applyingEntriesMax * 4
+                && log.byteCount <= min(2 * settings.leaderLogBytesMax, settings.followerLogBytesMax)
     }
 
     /// How many chosen slots wait in memory to be applied. Slots that only a snapshot can bring do not count.

@@ -80,7 +80,8 @@ package struct Group: Hashable, Sendable {
         peers = Peers(of: identity.node, nodes: members, remembering: state.peers)
         let earlierProcessesEndedBy = min(earlierProcessesEndedBy ?? now, now)
         let isPreferred = preferredLeader.map { $0 == state.identity.node }
-        election = ElectionTimer(earlierProcessesEndedBy: earlierProcessesEndedBy, isPreferred: isPreferred, random: random, settings, at: now)
+        election = ElectionTimer(
+            earlierProcessesEndedBy: earlierProcessesEndedBy, isPreferred: isPreferred, random: random, settings, at: now)
         grant = LeaseGrant(boot: identity.boot, earlierProcessesEndedBy: earlierProcessesEndedBy, settings: settings)
         // This replica can't promise anything before that moment anyway.
         handshake = Handshake(state: state, timesOutAt: grant.endsAt)
@@ -117,7 +118,8 @@ package struct Group: Hashable, Sendable {
         case .readsChanged(let reads): use(reads)
         case .pauseNoticed: pauseNoticed(now)
         case .confirmationWanted: confirmLeadership(now, &output)
-        case .longCommandAnnounced(let byteCount): sendHeartbeats(now, askingFor: settings.lease * timeoutFactor(expecting: byteCount), &output)
+        case .longCommandAnnounced(let byteCount):
+            sendHeartbeats(now, askingFor: settings.lease * timeoutFactor(expecting: byteCount), &output)
         case .handoverWanted: handOverToBestSuccessor(now, &output)
         case .wakeWanted: break
         }

@@ -38,7 +38,9 @@ extension ReadableRows {
     }
 
     /// Returns a member's element, even if it is an expired field.
-    func member(_ name: Bytes, of collection: Collection) throws -> Element? { try elementWithSubkey(MemberSubkey.of(name), of: collection) }
+    func member(_ name: Bytes, of collection: Collection) throws -> Element? {
+        try elementWithSubkey(MemberSubkey.of(name), of: collection)
+    }
 
     /// Returns the element at `index` within the range. It reads all elements before that one.
     func element(atIndex index: UInt64, in range: ElementRange, of collection: Collection, expected: Int = ElementPages.firstLimit) throws

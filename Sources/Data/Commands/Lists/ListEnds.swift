@@ -142,7 +142,9 @@ struct ListPop: PopOperation {
             if progress.reserveShortPop(count, from: list.header, work: 1 + Work.write) { break }
             let range = ListPositions(list.header).range(from: end)
             if !progress.isRemoving {
-                guard try progress.readPopAnswer(range, of: list.header, in: rows, valueCount: Int(count), { [$0.value] }) else { return nil }
+                guard try progress.readPopAnswer(range, of: list.header, in: rows, valueCount: Int(count), { [$0.value] }) else {
+                    return nil
+                }
                 guard progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
             }
             let (removals, isLast) = try progress.removals(in: range, of: list.header, rows, limit: progress.strings.count - progress.count)

@@ -220,7 +220,8 @@ struct SortedSetPop: PopOperation {
                 guard progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
             }
             let limit = min(progress.strings.count / 2 - progress.count, progress.affordable(ScoredRangeRemoval.work))
-            try set.remove(ScoredRangeRemoval(SortedSetRange(isReversed: takesHighest), of: set.header, in: rows, limit: limit), from: &rows)
+            try set.remove(
+                ScoredRangeRemoval(SortedSetRange(isReversed: takesHighest), of: set.header, in: rows, limit: limit), from: &rows)
             try set.finish(in: &rows, slot: context.slot)
             progress.count = progress.count + limit
             progress.workLeft = progress.workLeft - limit * ScoredRangeRemoval.work

@@ -124,7 +124,8 @@ package struct SetString: WriteOperation {
     package static let kindWithTTL: UInt8 = 19
 
     package var code: OperationCode {
-        box == nil || timeToLive == nil ? .kind(1, level: 1) : .kind(Self.kindWithTTL, level: options.keepsCollectionTTL ? 3 : 2, hasTime: true)
+        box == nil || timeToLive == nil
+            ? .kind(1, level: 1) : .kind(Self.kindWithTTL, level: options.keepsCollectionTTL ? 3 : 2, hasTime: true)
     }
     package var isShort: Bool { !returnsPrevious }
     package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }

@@ -108,7 +108,9 @@ package struct DeferredCommands: Sendable {
     package func write(_ key: Key) -> Bool { !isIdle && (contains { $0.writes(key) } || parts.locks.write(key)) }
 
     /// Whether a command on these keys would wait for a cross-shard transaction, directly or behind other commands.
-    package func isBlockedByLocks(_ readWriteSet: ReadWriteSet) -> Bool { parts.locks.overlap(readWriteSet) || lockWaiters.overlap(readWriteSet) }
+    package func isBlockedByLocks(_ readWriteSet: ReadWriteSet) -> Bool {
+        parts.locks.overlap(readWriteSet) || lockWaiters.overlap(readWriteSet)
+    }
 
     package func waitsForLocks(_ id: CommandID) -> Bool { lockWaiters.contains(id) }
 
@@ -138,7 +140,8 @@ package struct DeferredCommands: Sendable {
     func blockers(to keys: some Sequence<Key>, isOrdered: Bool) -> [Key: CommandFailure] {
         var blockers: [Key: CommandFailure] = [:]
         for key in keys where use(key) { blockers[key] = parts.stall(ReadWriteSet([key], isExclusive: true)) ? .undecided : .deferred }
-        guard isOrdered, !blockers.isEmpty, isBlockedByLocks(ReadWriteSet(keys.filter { blockers[$0] == .deferred }, isExclusive: true)) else {
+        guard isOrdered, !blockers.isEmpty, isBlockedByLocks(ReadWriteSet(keys.filter { blockers[$0] == .deferred }, isExclusive: true))
+        else {
             return blockers
         }
         for key in keys where blockers[key] == nil { blockers[key] = .deferred }

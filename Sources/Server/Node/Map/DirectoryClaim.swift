@@ -39,7 +39,9 @@ struct DirectoryClaim: Sendable {
         var reportedFailure: String? = nil
         while true {
             do throws(ExitFailure) {
-                if try await tryClaim(predatesDirectoryID: predatesDirectoryID) { return await runtime.mapIsKnown(isDirectoryClaimed: true) }
+                if try await tryClaim(predatesDirectoryID: predatesDirectoryID) {
+                    return await runtime.mapIsKnown(isDirectoryClaimed: true)
+                }
             } catch {
                 // It is normal for the map to have no leader yet, and the status already reports that.
                 let isNews = !error.isUnavailable && error.description != reportedFailure
@@ -61,7 +63,9 @@ struct DirectoryClaim: Sendable {
     private func tryClaim(predatesDirectoryID: Bool) async throws(ExitFailure) -> Bool {
         let table = MapTable(runtime)
         // The other nodes also had directories before, and may come back without them.
-        for other in cluster.nodes where predatesDirectoryID && other.id != node.id { _ = try await table.claimDirectory(Self.unknownID, of: other.id) }
+        for other in cluster.nodes where predatesDirectoryID && other.id != node.id {
+            _ = try await table.claimDirectory(Self.unknownID, of: other.id)
+        }
         let own = try Self.ownID(in: directory)
         let recorded = try await table.directory(of: node.id)
         if recorded == own { return true }

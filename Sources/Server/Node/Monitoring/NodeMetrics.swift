@@ -152,7 +152,9 @@ struct NodeMetrics {
         metrics.counter(
             "decree_shard_forwarded_reads_total", "Reads of this node's clients that went to a leader on another node.",
             each { Double($0.forwardedReadCount ?? 0) })
-        metrics.gauge("decree_shard_ballot_round", "The round of the promised ballot; it rises with each election.", each { Double($0.promised.round) })
+        metrics.gauge(
+            "decree_shard_ballot_round", "The round of the promised ballot; it rises with each election.",
+            each { Double($0.promised.round) })
         metrics.gauge("decree_shard_leader_unsettled", "1 while the leader keeps changing.", each { $0.recentElections == nil ? 0 : 1 })
         metrics.gauge(
             "decree_shard_timeout_factor", "How many times longer than usual the replica waits for its peers.",
@@ -162,7 +164,8 @@ struct NodeMetrics {
             status.shards.flatMap { shard in
                 shard.followers.map { .init(shard.slowsWritesFor == $0.node ? 1 : 0, ("shard", shard.name), ("follower", $0.node)) }
             })
-        metrics.gauge("decree_shard_chosen_slot", "The slot up to which this replica knows the log to be chosen.", each { Double($0.chosenUpTo) })
+        metrics.gauge(
+            "decree_shard_chosen_slot", "The slot up to which this replica knows the log to be chosen.", each { Double($0.chosenUpTo) })
         metrics.gauge("decree_shard_applied_slot", "Up to here this replica has applied the log.", each { Double($0.appliedUpTo) })
         metrics.gauge(
             "decree_shard_log_slots", "Slots that the log on disk holds.",

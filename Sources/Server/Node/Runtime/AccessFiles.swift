@@ -43,7 +43,9 @@ struct AccessFiles: Sendable {
     }
 
     /// The warning for a cluster that requires no password.
-    static func openAccessWarning(_ node: NodeDescription) -> String { "everybody who reaches \(node.client) may read and write everything" }
+    static func openAccessWarning(_ node: NodeDescription) -> String {
+        "everybody who reaches \(node.client) may read and write everything"
+    }
 
     static let lockOutText = "no user can log in, so every client and tool is refused: add a user that is on and has a password"
 

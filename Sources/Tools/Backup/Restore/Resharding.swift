@@ -15,7 +15,8 @@ import Foundation
 enum Resharding {
     /// `sources` are the paths of the tables, by shard name. Each new table is `NAME.sqlite` in `directory`. If `keys` is nil, the key
     /// ranges are read from the tables.
-    static func copy(_ sources: [String: String], holding keys: KeyOwnership?, into cluster: ClusterDescription, in directory: String) throws
+    static func copy(_ sources: [String: String], holding keys: KeyOwnership?, into cluster: ClusterDescription, in directory: String)
+        throws
     {
         let tables = sources.mapValues { BackupTable(path: $0, environment: .onRealFileSystem()) }
         let holders = try keys ?? KeyOwnership(tables.mapValues { try $0.keyTransfers() })

@@ -228,7 +228,8 @@ package struct RestoreSource {
         case .backup(let path) where salvages:
             let saved = try BackupSalvage(path, for: cluster(), report: report) { Self.scratchPath($0, in: directory) }
             try saved.found.lines(for: saved.tables).forEach(report)
-            let keys = KeyOwnership(try saved.tables.mapValues { try BackupTable(path: $0, environment: .onRealFileSystem()).keyTransfers() })
+            let keys = KeyOwnership(
+                try saved.tables.mapValues { try BackupTable(path: $0, environment: .onRealFileSystem()).keyTransfers() })
             let incomplete = Set(saved.incomplete + saved.found.incomplete).sorted()
             return PastTables(
                 clusterName: saved.clusterName, paths: saved.tables, keys: keys, incomplete: incomplete, salvagedUsers: saved.users,

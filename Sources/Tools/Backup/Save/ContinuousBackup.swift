@@ -61,7 +61,8 @@ package final class ContinuousBackup {
         }
         let names = try failing { try FileLookup.names(in: out) }
         if let other = names.first(where: {
-            !["LOCK", "lost+found", FollowManifest.deletingFolderName].contains($0) && !FollowManifest.isGeneration($0) && !MacMetadata.matches($0)
+            !["LOCK", "lost+found", FollowManifest.deletingFolderName].contains($0) && !FollowManifest.isGeneration($0)
+                && !MacMetadata.matches($0)
         }) {
             throw ExitFailure.configuration("\(out) has \(other): name a new directory, or one that --follow has made")
         }

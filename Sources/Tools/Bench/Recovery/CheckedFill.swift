@@ -19,7 +19,8 @@ enum CheckedFill {
             return cluster.hasEndedNode || stallSeconds >= stallSecondsMax
         }
         guard stallSeconds < stallSecondsMax else {
-            throw BenchFailure("the fill stalled after \(Text.number(outcome.completed)) keys (\(Text.errors(outcome.result.errors))): try fewer")
+            throw BenchFailure(
+                "the fill stalled after \(Text.number(outcome.completed)) keys (\(Text.errors(outcome.result.errors))): try fewer")
         }
         load.checkedKeys = outcome.checkedKeys
         load.timeout = options.timeout

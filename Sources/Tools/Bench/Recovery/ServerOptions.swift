@@ -29,7 +29,8 @@ struct ServerOptions: ParsableArguments {
         let driver = CommandDriver(
             name: name, words: try Self.words(of: server), port: serverPort ?? defaultPort,
             guarantee: "A write counts once the only server has answered it (\(server)).", isDurable: true)
-        try require(Program.path(of: driver.program) != nil, "server: '\(driver.program)' is not an executable: install it, or give its path")
+        try require(
+            Program.path(of: driver.program) != nil, "server: '\(driver.program)' is not an executable: install it, or give its path")
         return driver
     }
 

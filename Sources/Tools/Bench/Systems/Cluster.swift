@@ -66,7 +66,8 @@ final class Cluster {
 
     func startMonitor(_ words: [String], at endpoint: Endpoint) throws {
         try Self.requireFree(endpoint, for: driver)
-        monitors.append(try launch { [directory] in try ChildProcess(Self.killOnExitPrefix + words, standardError: "\(directory)/monitors.log") })
+        monitors.append(
+            try launch { [directory] in try ChildProcess(Self.killOnExitPrefix + words, standardError: "\(directory)/monitors.log") })
     }
 
     private static func requireFree(_ endpoint: Endpoint, for driver: any SystemDriver) throws(BenchFailure) {
@@ -132,7 +133,8 @@ final class Cluster {
     /// Runs a subcommand of the servers' program. If it fails, throws an error with its last line. `meanwhile` is called once it started.
     func run(_ words: [String], meanwhile: (ChildProcess) throws -> Void = { _ in }) throws {
         let output = "\(directory)/\(words[0]).log"
-        let command = try launch { [program = driver.program] in try ChildProcess(Self.killOnExitPrefix + [program] + words, standardError: output)
+        let command = try launch { [program = driver.program] in
+            try ChildProcess(Self.killOnExitPrefix + [program] + words, standardError: output)
         }
         subcommand = (command, output)
         defer { subcommand.take()?.process.killAndWait() }

@@ -85,7 +85,7 @@ package struct KeyHistory {
     }
 
     private func list(_ replica: StoredReplica, _ table: CurrentTable) throws {
-        let copy = try NodeLog(of: replica, through: table.loggedUpTo, at: try scratch.path())
+        let copy = try ReplicaLogCopy(of: replica, through: table.loggedUpTo, at: try scratch.path())
         let log = copy.log
         let names = try replica.nodeNames()
         let base = try copy.copyOldestTable(to: replay.table) { output.notes.append($0) }

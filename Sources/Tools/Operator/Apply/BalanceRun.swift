@@ -111,8 +111,9 @@ package struct BalanceRun {
         var rows = file.rows
         drain.edit(&rows)
         let isFromNodeFile = status.newestMap?.epoch ?? 0 <= ClusterMap.firstEpoch
-        if let blocker = ReleaseCheck(from: running, rows: file.rows, isFromNodeFile: isFromNodeFile, to: try file.with(rows, name: path)).blocker(
-            status)
+        if let blocker = ReleaseCheck(from: running, rows: file.rows, isFromNodeFile: isFromNodeFile, to: try file.with(rows, name: path))
+            .blocker(
+                status)
         {
             printNow("warning: a later decree balance may fill \(NameList.text(draining)) again, since \(blocker)")
             rows = file.rows

@@ -35,7 +35,9 @@ package struct ShardRemovals {
             return "\(shard.name) still runs, and does not say that it is merged: take its removed: out of the nodes' files"
         }
         let advice = "run decree apply without its removed: first"
-        for shard in shards where !shard.isSplitCancelled && merging(shard) == nil { return "\(shard.name) has not been merged yet: \(advice)" }
+        for shard in shards where !shard.isSplitCancelled && merging(shard) == nil {
+            return "\(shard.name) has not been merged yet: \(advice)"
+        }
         return awaitedMoves(status).first.map { "keys have yet to move from \($0.source) to \($0.receiver): \(advice)" }
     }
 

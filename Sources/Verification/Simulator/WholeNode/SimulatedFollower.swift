@@ -140,7 +140,8 @@ struct SimulatedFollower {
     }
 
     private static func preparedFlush(_ entry: Entry?) -> TransactionID? {
-        guard case .command(let bytes)? = entry?.content, let mutation = try? SessionCommand(bytes: bytes).mutation, mutation.isOrPreparesFlush,
+        guard case .command(let bytes)? = entry?.content, let mutation = try? SessionCommand(bytes: bytes).mutation,
+            mutation.isOrPreparesFlush,
             case .twoPhase(let step) = mutation
         else { return nil }
         return step.id

@@ -2,7 +2,7 @@ import DecreeNode
 import DecreePaxos
 import Testing
 
-@Suite struct ReopeningPaceTests {
+@Suite struct ReopeningBackoffTests {
     @Test func anOversizedBatchReopensAReplicaAgainOnlyAfterProgress() {
         var pace = ReopeningBackoff()
         let claims = [0, 0, 7, 7, 7, 9].map { pace.claimReopening(forBatchAfter: Slot($0)) }

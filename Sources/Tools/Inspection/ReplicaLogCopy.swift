@@ -4,7 +4,7 @@ import DecreeSQLite
 import DecreeStorage
 
 /// A copy of a replica's chosen entries.
-struct NodeLog {
+struct ReplicaLogCopy {
     private let replica: StoredReplica
     let log: BackupLog
     /// Nil if the log is empty.
