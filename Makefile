@@ -134,7 +134,8 @@ bench-recovery: build ## kill servers under load, and measure what clients see, 
 	.build/release/decree bench recovery --html bench-recovery.html --json bench-recovery.json $(BENCH)
 
 bench-docs: build ## measure all figures and plots of README.md and docs/performance.md, and rewrite them (90 minutes; needs root, Valkey, Kvrocks and etcd)
-	.build/release/decree bench overview --docs . --html bench-docs.html --json bench-docs.json $(BENCH)
+	$(BUILD) release --product decree-overview
+	.build/release/decree-overview --program .build/release/decree --docs . --html bench-docs.html --json bench-docs.json $(BENCH)
 
 bench-counts: dependencies ## count what a command allocates, writes and syncs, and hold it against Benchmarks/thresholds.txt (options: COUNTS=update)
 	$(BUILD) release --product decree-counts

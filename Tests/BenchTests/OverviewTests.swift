@@ -1,5 +1,6 @@
 import ArgumentParser
 import DecreeBench
+import DecreeOverview
 import Foundation
 import Testing
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import DecreeBench
+import DecreeOverview
 import Testing
 
 @Suite("The benchmarks' times")

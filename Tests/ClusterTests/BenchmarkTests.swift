@@ -1,6 +1,7 @@
 import ArgumentParser
 import DecreeBench
 import DecreeFuzzing
+import DecreeOverview
 import DecreePaxos
 import DecreeProcesses
 import Foundation

@@ -11,10 +11,10 @@ package struct BenchFailure: Error, Hashable, Sendable, CustomStringConvertible 
         self.isUsage = isUsage
     }
 
-    static func usage(_ description: String) -> BenchFailure { BenchFailure(description, isUsage: true) }
+    package static func usage(_ description: String) -> BenchFailure { BenchFailure(description, isUsage: true) }
 }
 
 /// Throws a usage error with `text` unless `condition` holds.
-func require(_ condition: Bool, _ text: String) throws(BenchFailure) {
+package func require(_ condition: Bool, _ text: String) throws(BenchFailure) {
     if !condition { throw .usage(text) }
 }

@@ -15,7 +15,7 @@ struct BenchCommand: ParsableCommand {
             Against Decree, Redis or Valkey alike: decree bench run --endpoint 127.0.0.1:7001 --clients 64 --mix ycsb-b
             """,
         subcommands: [
-            BenchRun.self, BenchCompare.self, BenchRecovery.self, BenchWan.self, BenchCluster.self, BenchOverview.self, BenchEcho.self,
+            BenchRun.self, BenchCompare.self, BenchRecovery.self, BenchWan.self, BenchCluster.self, BenchEcho.self,
         ],
         defaultSubcommand: BenchRun.self)
 }
@@ -85,11 +85,6 @@ struct BenchEcho: ParsableCommand {
     func run() throws {
         try mappingToExitFailure { try EchoServer(port: port).run() }
     }
-}
-
-/// Prints progress to standard error, so that it does not mix with the results.
-func printProgress(_ line: String) {
-    OutputFile.tryWrite(Array((line + "\n").utf8), to: STDERR_FILENO)
 }
 
 /// Runs `body`, and converts its errors to the one-line `ExitFailure` that all commands use: wrong usage, unavailable service or I/O.

@@ -62,21 +62,6 @@ struct BenchCluster: ParsableCommand {
     func run() throws { try testbed.run(benchmark.run) }
 }
 
-struct BenchOverview: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "overview",
-        abstract: "Measure all figures of the manual: throughput, latency and recovery beside other stores, shards, and operations.",
-        discussion: """
-            Runs compare, recovery, wan and cluster, and prints the command of each part. Only the slow parts \
-            have --sync-delay, which is 2ms by default. If a part loses a key or a write, the docs do not get it, and the command fails.
-            """)
-
-    @OptionGroup var benchmark: Overview
-    @OptionGroup var testbed: TestbedOptions
-
-    func run() throws { try testbed.run(benchmark.run) }
-}
-
 /// The options of all benchmarks that start their own servers.
 struct TestbedOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Where the servers' temporary data goes. Choose the disk that you want to measure.", valueName: "dir"))

@@ -68,9 +68,6 @@ package struct Recovery: ParsableArguments {
         transform: TimeOption.seconds)
     var repairSeconds: Double = 10
 
-    @Option(help: ArgumentHelp("A checkout of Decree, whose docs get the figures and the plot.", valueName: "dir"))
-    var docs: String?
-
     @Option(help: "The seed of the random kills and of the damage.")
     var seed: UInt64 = 1
 
@@ -79,25 +76,14 @@ package struct Recovery: ParsableArguments {
     package func run(on testbed: Testbed) throws -> FindingReport {
         try checkOptions()
         let plan = try RecoveryPlan(self, on: testbed)
-        let pages = try docs.map { (docs: try GeneratedDocs(root: $0), blocks: try blocks(measuredBy: plan)) }
         for line in plan.omissions { testbed.say(line) }
         try plan.ownServer?.checkDirectory(on: testbed)
         let relay = try distance.isEmpty ? nil : Relay.start(plan.drivers.flatMap { ($0 as? DecreeDriver)?.relayLinks ?? [] })
         defer { _ = try? relay?.stop() }
-        var unwritten = pages?.blocks ?? []
-        return try measure(plan, on: testbed) { report, remaining in
-            let measured = unwritten.filter { Self.scenarios(of: $0).allSatisfy { !remaining.contains($0) } }
-            // Publish no figures after a failed check.
-            guard !measured.isEmpty, report.failures.isEmpty else { return }
-            try pages?.docs.write(RecoveryFigures(report: report), blocks: measured)
-            unwritten.removeAll(where: measured.contains)
-        }
+        return try measure(plan, on: testbed)
     }
 
-    /// `afterTrial` gets the report so far, and the scenarios that still have trials.
-    private func measure(_ plan: RecoveryPlan, on testbed: Testbed, afterTrial: (FindingReport, Set<Scenario>) throws -> Void) throws
-        -> FindingReport
-    {
+    private func measure(_ plan: RecoveryPlan, on testbed: Testbed) throws -> FindingReport {
         var report = try RecoveryReport(options: self, plan: plan, testbed: testbed)
         let say = { (line: String) in testbed.say("    " + line) }
         let trials = plan.trials
@@ -122,22 +108,8 @@ package struct Recovery: ParsableArguments {
                 testbed.save(report.current)
                 say(line)
             } while trial.damage != nil
-            try afterTrial(report.current, Set(trials.dropFirst(index + 1).map(\.scenario)))
         }
         return report.current
-    }
-
-    private static func scenarios(of block: GeneratedDocs.Block) -> [Scenario] {
-        block == .damage ? [.damage] : RecoveryFigures.timed.map(\.scenario)
-    }
-
-    private func blocks(measuredBy plan: RecoveryPlan) throws(BenchFailure) -> [GeneratedDocs.Block] {
-        let timed = Self.scenarios(of: .recovery)
-        let blocks = [GeneratedDocs.Block.recovery, .damage].filter { Self.scenarios(of: $0).allSatisfy(plan.scenarios.contains) }
-        try require(!blocks.isEmpty, "the docs need the scenario damage, or each of \(Text.list(timed.map(\.rawValue)))")
-        let hasSystems = Set(plan.drivers.map(\.name)).isSuperset(of: ["Decree", "etcd", "Valkey"])
-        try require(hasSystems, "the docs need decree, etcd and valkey: install them, and name them with --systems")
-        return blocks
     }
 
     private func checkOptions() throws(BenchFailure) {

@@ -1,5 +1,5 @@
 /// Selects the figures of the recovery benchmark that its summary and the docs show.
-struct RecoveryFigures {
+package struct RecoveryFigures {
     /// One scenario at one size. Which system restarts first can depend on the size, so each is shown.
     private struct Case {
         let scenario: Recovery.Scenario
@@ -13,6 +13,8 @@ struct RecoveryFigures {
 
     let report: FindingReport
 
+    package init(report: FindingReport) { self.report = report }
+
     /// The scenarios that get a bar chart, and the figure that each chart shows.
     static let timed: [(scenario: Recovery.Scenario, title: String, meaning: String, figure: String)] = [
         (.leader, "Leader killed", "no writes for", "outage"),
@@ -24,11 +26,11 @@ struct RecoveryFigures {
     ]
 
     var chart: BarChart { chart("Time to recover") { _ in true } }
-    var nodeChart: BarChart { chart("Time to recover when one server fails") { !$0.restartsAll } }
-    var restartChart: BarChart { chart("Time to recover when all servers fail") { $0.restartsAll } }
+    package var nodeChart: BarChart { chart("Time to recover when one server fails") { !$0.restartsAll } }
+    package var restartChart: BarChart { chart("Time to recover when all servers fail") { $0.restartsAll } }
 
     /// Decree's times relative to etcd's with the same timers, and the lost writes.
-    var markdown: String {
+    package var markdown: String {
         let shares: [[String]] = cases.compactMap { timed in
             let share = timed.times(of: "Decree").median / timed.times(of: EtcdDriver.Timers.decree.system).median
             return share.isFinite ? [timed.title, Text.plain(share, digits: 2)] : nil
@@ -43,7 +45,7 @@ struct RecoveryFigures {
             .joined(separator: "\n\n")
     }
 
-    var damageMarkdown: String {
+    package var damageMarkdown: String {
         let all = findings(.damage)
         let columns = ["wrong answers", "refused reads", "replaced", "left on disk", "sound after"]
         let rows = all.map { [$0.system, $0.variant] }.distinct.map { names in

@@ -1,6 +1,6 @@
 /// Panels of horizontal bars, for an SVG file, a page or a terminal. Scales are linear, and each bar shows its value.
-struct BarChart {
-    struct Bar {
+package struct BarChart {
+    package struct Bar {
         let name: String
         /// One value for each round; there is at least one. The bar shows their median, and a line shows their range.
         let values: [Double]
@@ -11,14 +11,28 @@ struct BarChart {
         /// The best possible value, shown as a tick.
         var bound: Double?
 
+        package init(name: String, values: [Double], unit: Figure.Unit, isHighlighted: Bool, tail: Double? = nil, bound: Double? = nil) {
+            self.name = name
+            self.values = values
+            self.unit = unit
+            self.isHighlighted = isHighlighted
+            self.tail = tail
+            self.bound = bound
+        }
+
         var label: String { unit.text(values.median) }
         var range: [Double] { values + [tail].compactMap(\.self) }
         var extent: [Double] { range + [bound].compactMap(\.self) }
     }
 
-    struct Panel {
+    package struct Panel {
         let title: String
         let bars: [Bar]
+
+        package init(title: String, bars: [Bar]) {
+            self.title = title
+            self.bars = bars
+        }
     }
 
     let title: String
@@ -28,7 +42,7 @@ struct BarChart {
     /// Whether all panels use the same scale.
     private let sharesScale: Bool
 
-    init(_ title: String, _ panels: [Panel], legend: String? = nil, sharesScale: Bool = false) {
+    package init(_ title: String, _ panels: [Panel], legend: String? = nil, sharesScale: Bool = false) {
         self.legend = legend
         self.sharesScale = sharesScale
         self.title = title
@@ -48,7 +62,7 @@ struct BarChart {
 
     private var longestName: Int { panels.flatMap(\.bars).map(\.name.count).max() ?? 0 }
 
-    var svg: String {
+    package var svg: String {
         var top = Self.margin
         var parts = Self.paragraph(title, size: 15, #"font-weight="600""#, top: &top)
         for panel in panels {

@@ -90,9 +90,9 @@ package struct Finding: Encodable, Sendable {
     }
 
     package internal(set) var scenario: String
-    let system: String
+    package let system: String
     /// The varied parameter: as text for tables, and as a number if plots can use it as their x axis.
-    let variant: String
+    package let variant: String
     let variantNumber: Double?
     let round: Int
     package let figures: [Figure]
@@ -103,14 +103,14 @@ package struct Finding: Encodable, Sendable {
 }
 
 extension [Finding] {
-    func figures(_ name: String) -> [Figure] { flatMap(\.figures).filter { $0.name == name } }
+    package func figures(_ name: String) -> [Figure] { flatMap(\.figures).filter { $0.name == name } }
 
-    var errors: [String: Int] { reduce([:]) { $0.merging($1.errors, uniquingKeysWith: +) } }
+    package var errors: [String: Int] { reduce([:]) { $0.merging($1.errors, uniquingKeysWith: +) } }
 }
 
 extension [Figure] {
     /// The median of one figure's rounds, as text. For counts it is the sum, because a median would hide single lost writes.
-    var summary: String? {
+    package var summary: String? {
         guard let unit = first?.unit else { return nil }
         let values = map(\.value)
         return unit.text(unit == .count ? values.reduce(0, +) : values.median)
@@ -118,7 +118,7 @@ extension [Figure] {
 }
 
 extension [Double] {
-    var median: Double {
+    package var median: Double {
         guard !isEmpty else { return .nan }
         let sorted = sorted()
         return (sorted[(count - 1) / 2] + sorted[count / 2]) / 2
@@ -127,7 +127,7 @@ extension [Double] {
 
 extension Sequence where Element: Hashable {
     /// Each element once, in the order of its first occurrence.
-    var distinct: [Element] {
+    package var distinct: [Element] {
         var seen: Set<Element> = []
         return filter { seen.insert($0).inserted }
     }

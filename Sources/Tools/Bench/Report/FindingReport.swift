@@ -24,7 +24,7 @@ package struct FindingReport: Encodable {
     private enum CodingKeys: CodingKey { case title, subtitle, heading, origin, findings, notes, breakdown }
 
     private let title: String
-    let subtitle: String
+    package let subtitle: String
     private var sections: [Section]
     /// What a reader must know to compare the figures, such as each system's guarantees.
     package private(set) var notes: [String]

@@ -33,15 +33,15 @@ package enum Text {
     }
 
     /// Without trailing zeros, for labels on an axis.
-    static func short(_ value: Double) -> String { String(format: "%.6g", value == 0 ? 0 : value) }
+    package static func short(_ value: Double) -> String { String(format: "%.6g", value == 0 ? 0 : value) }
 
     /// Counts of errors by their code, most frequent first.
-    static func errors(_ counts: [String: Int]) -> String {
+    package static func errors(_ counts: [String: Int]) -> String {
         counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { "\($0.key) \(number($0.value))" }.joined(separator: ", ")
     }
 
     /// With a fixed number of digits after the decimal point.
-    static func plain(_ value: Double, digits: Int) -> String { String(format: "%.\(digits)f", value) }
+    package static func plain(_ value: Double, digits: Int) -> String { String(format: "%.\(digits)f", value) }
 
     private static func grouped(_ value: Double) -> String {
         let digits = String(Int(value.rounded().magnitude))
@@ -54,13 +54,13 @@ package enum Text {
     }
 
     /// Joins items as `a, b and c`.
-    static func list(_ items: [String]) -> String {
+    package static func list(_ items: [String]) -> String {
         guard let last = items.last, items.count > 1 else { return items.joined() }
         return items.dropLast().joined(separator: ", ") + " and " + last
     }
 
     /// The first row contains the headings. All columns but the first are right-aligned.
-    static func markdownTable(_ rows: [[String]]) -> String {
+    package static func markdownTable(_ rows: [[String]]) -> String {
         guard let head = rows.first else { return "" }
         let rule = head.indices.map { $0 == 0 ? "---" : "---:" }
         return ([head, rule] + rows.dropFirst()).map { "| " + $0.joined(separator: " | ") + " |" }.joined(separator: "\n")

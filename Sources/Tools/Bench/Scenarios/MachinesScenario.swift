@@ -6,14 +6,14 @@ import Foundation
 /// All nodes share this machine's cores, so each gets the same small CPU quota, which simulates a machine of its own. The gain is the
 /// throughput with more nodes divided by that with three. Without a quota it is estimated from the CPU time of the busiest node, which
 /// would be the bottleneck.
-struct MachinesScenario {
+package struct MachinesScenario {
     let options: ClusterBenchmark
     let testbed: Testbed
     let driver: DecreeDriver
     let record: RecordRow
 
-    static let gain: String = "gain"
-    static let quota: String = "share of a core"
+    package static let gain: String = "gain"
+    package static let quota: String = "share of a core"
     /// The fraction of all cores that the nodes may use together. The load generators need the rest.
     private static let nodesShareMax: Double = 0.6
 
@@ -25,7 +25,7 @@ struct MachinesScenario {
     private static let runCount: Int = 5
     private static let portsOfThreeNodes: Int = 20
 
-    static func rowName(_ load: String, isBaseline: Bool) -> String { "\(load), \(isBaseline ? "three nodes" : "all nodes")" }
+    package static func rowName(_ load: String, isBaseline: Bool) -> String { "\(load), \(isBaseline ? "three nodes" : "all nodes")" }
 
     func run(nodes count: Int) throws {
         let share = share(ofEach: count)

@@ -26,7 +26,7 @@ package struct BlockDevice {
         }
     }
 
-    static let figureNames: [String] = [
+    package static let figureNames: [String] = [
         "written per operation", "disk reads per operation", "disk writes per operation", "disk flushes per operation",
     ]
     /// The kernel counts in sectors of this size, whatever the device's own sector size is.

@@ -2,7 +2,7 @@ import DecreeProcesses
 import Foundation
 
 /// The servers of one system on this machine. This class starts them, and kills them by process ID.
-final class Cluster {
+package final class Cluster {
     /// A scenario that adds nodes replaces the driver.
     var driver: any SystemDriver
     let directory: String

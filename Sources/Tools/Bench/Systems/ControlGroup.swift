@@ -31,7 +31,7 @@ package final class ControlGroup {
 
     private let path: String
 
-    init(_ limit: Limit) throws(BenchFailure) {
+    package init(_ limit: Limit) throws(BenchFailure) {
         let (parent, files) = limit.layout(membership: text(ofFile: "/proc/self/cgroup"))
         path = "\(parent)/decree-bench-\(UUID().uuidString)"
         let problem = "can't limit \(limit.controller) with the cgroup \(path)"

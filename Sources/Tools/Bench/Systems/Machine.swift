@@ -2,8 +2,10 @@ import DecreeProcesses
 import Foundation
 
 /// Describes the hardware and the programs that a report's figures depend on.
-struct Machine {
+package struct Machine {
     let testbed: Testbed
+
+    package init(testbed: Testbed) { self.testbed = testbed }
 
     #if DEBUG
         private static let buildWarning: String = " The load generator was not optimized."
@@ -11,7 +13,7 @@ struct Machine {
         private static let buildWarning: String = ""
     #endif
 
-    func description(_ drivers: [any SystemDriver]) throws -> String {
+    package func description(_ drivers: [any SystemDriver]) throws -> String {
         try FileManager.default.createDirectory(atPath: testbed.directory, withIntermediateDirectories: true)
         let system = ProcessInfo.processInfo
         let model = text(ofFile: "/proc/cpuinfo").firstMatch(of: /model name\s*: (.+)/).map { " (\($0.1))" } ?? ""

@@ -2,7 +2,7 @@
 package struct SyncDelay: Hashable, Sendable, CustomStringConvertible {
     package let nanoseconds: UInt64
 
-    init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
+    package init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
 
     /// Nil for a time of zero.
     package init?(microseconds: Int) throws(BenchFailure) {
@@ -12,7 +12,7 @@ package struct SyncDelay: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// The value of `--sync-delay`.
-    var argument: String { description.replacing(" ", with: "").replacing("µ", with: "u") }
+    package var argument: String { description.replacing(" ", with: "").replacing("µ", with: "u") }
 
     package var description: String { Text.duration(Double(nanoseconds) / 1000, digits: Text.short) }
 }

@@ -1,5 +1,5 @@
 /// Starts, queries and repairs one kind of server. Nodes are numbered from 0. All files are in the cluster's directory.
-protocol SystemDriver: Sendable {
+package protocol SystemDriver: Sendable {
     /// The name in tables.
     var name: String { get }
     /// The product name that is shown with the program's version. Nil if the program must not be asked for its version.

@@ -2,7 +2,7 @@ import ArgumentParser
 import DecreeProcesses
 
 /// The systems that a benchmark compares.
-struct Systems: ParsableArguments {
+package struct Systems: ParsableArguments {
     private static let names: [String] = ["decree", "etcd", "redis", "redis-wait", "valkey", "kvrocks"]
     /// The setups that differ from a system only in how they replace a leader.
     private static let failoverVariants = ["etcd": "etcd-tuned", "valkey": "valkey-sentinel"]
@@ -17,12 +17,14 @@ struct Systems: ParsableArguments {
 
     var areDefault: Bool { systems == Self.names }
 
-    static func withFailoverVariants(_ names: [String]) -> [String] { names.flatMap { [$0, failoverVariants[$0]].compactMap(\.self) } }
+    package static func withFailoverVariants(_ names: [String]) -> [String] {
+        names.flatMap { [$0, failoverVariants[$0]].compactMap(\.self) }
+    }
 
     func checkPort() throws(BenchFailure) { try require((1...65_000).contains(port), "port: 1 to 65000") }
 
     /// Returns a driver for each system that is installed, and reports the others.
-    func drivers(on testbed: Testbed, allowsFailoverVariants: Bool = false) throws -> [any SystemDriver] {
+    package func drivers(on testbed: Testbed, allowsFailoverVariants: Bool = false) throws -> [any SystemDriver] {
         try checkPort()
         let known = allowsFailoverVariants ? Self.withFailoverVariants(Self.names) : Self.names
         let drivers = try systems.map { name -> any SystemDriver in

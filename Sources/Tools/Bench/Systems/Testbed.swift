@@ -5,15 +5,15 @@ import Foundation
 package struct Testbed {
     /// The `decree` executable.
     let program: String
-    private(set) var directory: String
+    package private(set) var directory: String
     /// The delay added to each sync. Nil adds none.
-    var syncDelay: SyncDelay?
+    package var syncDelay: SyncDelay?
     /// The memory limit of each server, including the page cache for its files. Nil sets no limit.
     var memoryBytes: Int?
     /// Reports progress, from any thread.
-    let say: @Sendable (String) -> Void
+    package let say: @Sendable (String) -> Void
     /// Called with the report so far after each measurement, so that an interrupted benchmark keeps its figures.
-    var save: (FindingReport) -> Void
+    package var save: (FindingReport) -> Void
 
     package init(
         program: String, directory: String, syncDelay: SyncDelay? = nil, say: @escaping @Sendable (String) -> Void,

@@ -41,9 +41,6 @@ package struct Wan: ParsableArguments {
     @Option(help: "How many keys each shard has.")
     var keys: Int = 1000
 
-    @Option(help: ArgumentHelp("A checkout of Decree, whose docs get the table and the plot.", valueName: "dir"))
-    var docs: String?
-
     @Option(help: "The first of 40 ports on 127.0.0.1.")
     var port: Int = 17_500
 
@@ -75,7 +72,6 @@ package struct Wan: ParsableArguments {
         try require((0...100).contains(mix), "mix: 0 to 100 % of reads")
         try require(mixRate > 0 && mixRate <= 10_000, "mix-rate: above 0, up to 10000")
         try require((1...1_000_000).contains(keys), "keys: 1 to 1000000")
-        let pages = try docs.map { try GeneratedDocs(root: $0) }
         var driver = DecreeDriver(program: testbed.program, port: port, roundTrips: rtt)
         let relay = try Relay.start(driver.relayLinks, jitter: UInt64(jitter * 1e6), loss: loss / 100, seed: seed)
         var report = emptyReport(notes: testbed.notes)
@@ -85,9 +81,7 @@ package struct Wan: ParsableArguments {
             elections += try measure(reads, driver, on: testbed, into: &report)
         }
         testbed.record(Measurement(try relay.stop().figures + [Figure("elections", elections)]), "relay", "relay", in: &report)
-        let figures = WanFigures(report)
-        report.chart = figures.chart
-        try pages?.write(figures, machine: Machine(testbed: testbed).description([driver]))
+        report.chart = WanFigures(report).chart
         return report
     }
 

@@ -1,5 +1,5 @@
 /// The figures of the mixed load of `decree bench wan`, as a plot and as Markdown.
-struct WanFigures {
+package struct WanFigures {
     private let findings: [Finding]
     private let prefix: String
 
@@ -7,14 +7,14 @@ struct WanFigures {
     static let forwarded: String = "sent to the leader"
 
     /// `prefix` is what an overview prepends to the names of the scenarios.
-    init(_ report: FindingReport, prefix: String = "") {
+    package init(_ report: FindingReport, prefix: String = "") {
         findings = report.findings
         self.prefix = prefix
     }
 
     static func scenario(_ kind: Wan.Kind) -> String { "mixed-\(kind)" }
 
-    var chart: BarChart {
+    package var chart: BarChart {
         BarChart(
             "What clients wait in each datacenter, while dc1 leads (less is better)",
             Self.kinds.flatMap { kind in Wan.Reads.allCases.map { panel(kind, $0) } },
@@ -23,7 +23,7 @@ struct WanFigures {
     }
 
     /// A table of the p99 latencies. The medians are in the plot.
-    var markdown: String {
+    package var markdown: String {
         let lines: [[String]] = Wan.Reads.allCases.flatMap { reads in
             zip(rows(.read, reads), rows(.write, reads)).map { read, write -> [String] in
                 [read.system, "`\(reads)`", cell("p99", read), cell("p99", write)]

@@ -1,5 +1,5 @@
 /// The command that a client of Redis, Valkey or Kvrocks sends after a write to wait for replicas. The write counts only after its reply.
-struct ReplicaWait {
+package struct ReplicaWait {
     let replicas: Int
     /// `WAITAOF` waits until the primary and the replicas have synced their append-only files, `WAIT` for any acknowledgement.
     let isSynced: Bool

@@ -1,3 +1,4 @@
+import DecreeBench
 import Foundation
 
 /// Writes an overview's figures into the pages and plots of a checkout. In a page it replaces only the text between the lines
@@ -49,7 +50,9 @@ package struct GeneratedDocs {
         _ = try pages { _ in "" }
         for path in Block.allCases.map(\.page) + Chart.allCases.map(\.path) {
             let folder = URL(fileURLWithPath: "\(root)/\(path)").deletingLastPathComponent().path
-            guard access(folder, W_OK) == 0 else { throw BenchFailure.usage("can't write into \(folder): \(Socket.lastError)") }
+            guard access(folder, W_OK) == 0 else {
+                throw BenchFailure.usage("can't write into \(folder): \(String(cString: strerror(errno)))")
+            }
         }
     }
 
@@ -62,25 +65,9 @@ package struct GeneratedDocs {
     /// Writes the blocks and plots whose parts are all among the `measured` ones.
     package func write(_ figures: OverviewFigures, measured: Set<Overview.Part>) throws {
         let charts = Chart.allCases.filter { $0.parts.isSubset(of: measured) }
-        try write(
-            { $0.parts.isSubset(of: measured) ? figures.markdown($0, measured: measured) : nil }, charts.map { ($0, figures.chart($0)) })
-    }
-
-    /// Writes only the `wan` block and its plot.
-    func write(_ figures: WanFigures, machine: String) throws {
-        try write({ $0 == .wan ? figures.markdown + "\n\n" + machine : nil }, [(.wan, figures.chart)])
-    }
-
-    /// Writes the blocks in `blocks`, which may be `recovery` and `damage`.
-    func write(_ figures: RecoveryFigures, blocks: [Block]) throws {
-        let texts: [Block: String] = [.recovery: figures.markdown, .damage: figures.damageMarkdown]
-        let charts: [(Chart, BarChart)] = [(.recovery, figures.nodeChart), (.restart, figures.restartChart)]
-        try write({ blocks.contains($0) ? texts[$0] : nil }, blocks.contains(.recovery) ? charts : [])
-    }
-
-    /// Reads the pages again, since they may have been edited during the run.
-    private func write(_ markdown: (Block) -> String?, _ charts: [(Chart, BarChart)]) throws {
-        let files = try pages(markdown) + charts.map { ($0.path, $1.svg) }
+        // The pages are read again, since they may have been edited during the run.
+        let texts = try pages { $0.parts.isSubset(of: measured) ? figures.markdown($0, measured: measured) : nil }
+        let files = texts + charts.map { ($0.path, figures.chart($0).svg) }
         for (path, text) in files { try text.write(toFile: "\(root)/\(path)", atomically: true, encoding: .utf8) }
     }
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+package import DecreeBench
 
 /// Runs the other benchmarks with the options that docs/performance.md needs, and writes its figures and plots.
 package struct Overview: ParsableArguments {
@@ -43,7 +44,7 @@ package struct Overview: ParsableArguments {
 
     package init() {}
 
-    /// The testbed's sync delay applies only to the slow parts.
+    /// The slow parts delay each sync by 2 ms.
     package func run(on testbed: Testbed) throws -> FindingReport {
         try require(rounds >= 1 && (0.1...1000).contains(seconds), "rounds: at least 1; seconds: 0.1 to 1000")
         try require((100...5_000_000).contains(keys), "keys: 100 to 5000000")
@@ -56,7 +57,7 @@ package struct Overview: ParsableArguments {
             throw BenchFailure("the docs would lose a system: install it, or name the others with --systems")
         }
         let pages = try docs.map { try GeneratedDocs(root: $0) }
-        let delay = testbed.syncDelay ?? SyncDelay(nanoseconds: 2_000_000)
+        let delay = SyncDelay(nanoseconds: 2_000_000)
         if parts.contains(where: \.delaysSyncs) { _ = try DiskSupervisor(delay: delay) }
         if parts.contains(.memory) { _ = try ControlGroup(.memory(bytes: memoryMiB << 20)) }
         // Without a quota the gain is only estimated, which the docs do not show.

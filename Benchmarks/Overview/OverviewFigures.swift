@@ -1,3 +1,5 @@
+package import DecreeBench
+
 /// Selects the figures of an overview that the docs show, as plots and as Markdown.
 package struct OverviewFigures {
     private let report: FindingReport
