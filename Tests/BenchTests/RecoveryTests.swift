@@ -9,7 +9,7 @@ struct RecoveryTests {
         (["--server", "false {port}"], "has no {dir}"),
         (["--server", "false {dir}"], "the port is unknown"),
         (["--server", "false {dir}", "--server-port", "70000"], "1 to 65535"),
-        (["--server", "A=1 'no such' {dir} {port}"], "'no such' is no program"),
+        (["--server", "A=1 'no such' {dir} {port}"], "'no such' is not an executable"),
         (["--server", "false '{dir} {port}"], "not closed"),
         (["--server", "cd {dir} && false {port}"], "no shell"),
         (["--server", "false {dir} {port}", "--server-name", "Decree", "--systems", "decree"], "has that name"),

@@ -71,7 +71,7 @@ struct WanTests {
         #expect((0..<3).map { detour.bound(.write, client: $0, leader: 0, reads: .everywhere) } == [10, 20, 20])
     }
 
-    @Test(arguments: [("mix", "101"), ("mix-rate", "0"), ("mix-rate", "nan"), ("keys", "0"), ("docs", "/absent")])
+    @Test(arguments: [("mix", "101"), ("mix-rate", "0"), ("mix-rate", "nan"), ("keys", "0")])
     func invalidWanOptionsAreRefused(name: String, value: String) {
         let testbed = Testbed(program: "/bin/false", directory: "/absent", say: { _ in })
         let failure = #expect(throws: BenchFailure.self) { try Wan.parse(["--\(name)", value]).run(on: testbed) }

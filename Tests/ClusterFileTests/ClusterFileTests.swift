@@ -179,7 +179,11 @@ import Testing
             "leader: dc2 }\n", "leader: dc2\n",
             "cluster.yaml:9: no valid YAML: while parsing a flow mapping in line 8: did not find expected ',' or '}'"
         ),
-        ("nodes:\n", "nodes:\n\t", "cluster.yaml:3: has a tab in column 1: type the line again, with plain blanks"),
+        (
+            "nodes:\n", "nodes:\n\t",
+            "cluster.yaml:3: no valid YAML: while scanning for the next token in line 3: found character that cannot start any token; "
+                + "line 3 has a tab in column 1: type it again, with plain spaces"
+        ),
         ("\"b*\"", "*b", "cluster.yaml:8: no valid YAML: found undefined alias; write a value that begins with * in quotes"),
         (
             "shards:", "durability: low\nshards:",

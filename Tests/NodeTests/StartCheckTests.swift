@@ -70,7 +70,10 @@ import Testing
         ("user a on password-file=p", "secret \r\n", "note     the password in p ends with a blank"),
         ("user a on password-file=p", "sec\u{200B}ret", "note     the password in p has a zero-width space (U+200B) in column 4"),
         ("user a on >secret\u{A0}~*", "", "note     u:1: has a no-break space (U+00A0) in column 18"),
-        ("user\u{A0}a on >secret", "", "PROBLEM  u:1: has a no-break space (U+00A0) in column 5"),
+        (
+            "user\u{A0}a on >secret", "",
+            "PROBLEM  u:1: a user's line begins with: user NAME; line 1 has a no-break space (U+00A0) in column 5"
+        ),
     ])
     func invisibleCharactersInUsersAndPasswordsAreReported(users: String, password: String, start: String) async throws {
         let findings = try await accessFindings("users-file: u", ["u": users, "p": password])
