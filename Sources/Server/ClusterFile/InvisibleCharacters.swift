@@ -2,13 +2,10 @@
 package struct InvisibleCharacters {
     private let lines: [Substring]
     private let file: String
-    private let firstLine: Int
 
-    /// `firstLine` is the number that the text's first line has in the file.
-    package init(in text: String, file: String, firstLine: Int = 1) {
+    package init(in text: String, file: String) {
         lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" || $0 == "\r" }
         self.file = file
-        self.firstLine = firstLine
     }
 
     /// Adds a hint about the first invisible character that may cause `problem`. Comments, and tabs after the indentation, are harmless.
@@ -17,7 +14,7 @@ package struct InvisibleCharacters {
             let indentation = line.prefix { $0 == " " || $0 == "\t" }
             let rest = line.dropFirst(indentation.count).replacing("\t", with: " ").replacing(/(^| )#.*/, with: "")
             guard !rest.isEmpty, let names = Self.names(in: indentation + rest) else { continue }
-            let hint = "line \(firstLine + index) has \(names): type it again, with plain spaces"
+            let hint = "line \(index + 1) has \(names): type it again, with plain spaces"
             return ConfigurationProblem(file: problem.file, line: problem.line, text: "\(problem.text); \(hint)")
         }
         return problem
@@ -40,7 +37,7 @@ package struct InvisibleCharacters {
     }
 
     private func finding(at index: Int, _ text: String) -> ConfigurationProblem {
-        ConfigurationProblem(file: file, line: firstLine + index, text: text)
+        ConfigurationProblem(file: file, line: index + 1, text: text)
     }
 
     private static func isInvisible(_ scalar: Unicode.Scalar) -> Bool {

@@ -99,7 +99,8 @@ struct UsersText {
 
     private func parsed<Value>(by parse: (String) throws(UsersFileError) -> Value) throws(ConfigurationProblem) -> Value {
         do { return try parse(text) } catch {
-            throw InvisibleCharacters(in: text, file: path, firstLine: firstLine).addingHint(to: problem(error))
+            // The hint counts columns as the file has them, and a block of YAML has lost its indentation.
+            throw InvisibleCharacters(in: (try? FileText.read(path)) ?? "", file: path).addingHint(to: problem(error))
         }
     }
 
