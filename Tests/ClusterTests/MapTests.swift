@@ -19,7 +19,8 @@ extension ClusterTests {
             try cluster.apply(next, ["--plan"], says: "new shards wait for dc3")
             try cluster.apply(next, ["--wait", "2"], exits: 69, says: "keeps its former cluster file", "cluster: waits for dc3")
             try cluster.run(
-                ["status", "--endpoint", "\(cluster.nodes[0].client)"], says: ["map: epoch 2", "under way: shards/shard1, shards/cluster"])
+                ["status", "--endpoint", "\(cluster.nodes[0].client)"],
+                says: ["map: epoch 2", "in progress: shards/shard1, shards/cluster"])
             try cluster.start(late)
             cluster.expect(Deadline(30).wait { cluster.status(late)?.shards.count == 3 }, "the node that was down does not follow")
             try cluster.apply(next, says: "epoch 2 goes on")
