@@ -14,7 +14,7 @@ package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
     case unrefusable = 6
     /// Scans, random keys and flushes use the key and database indexes. A script's long pop from a list or a sorted set runs in steps.
     case seventh = 7
-    /// Scans and random keys leave out keys that have expired.
+    /// Scans and random keys leave out keys that have expired, and a consumer group's lag leaves out trimmed entries.
     case eighth = 8
 
     /// The rules for commands that run outside the log.

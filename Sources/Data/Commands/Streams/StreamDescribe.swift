@@ -71,7 +71,7 @@ struct StreamDescribe: ReadOperation {
             return .items(
                 try rows.groups(of: stream, budget: context.budget).map { name, state in
                     let consumerCount = try rows.consumers(of: name, in: stream, context.rules).count
-                    let counts = [state.readCount, try rows.lag(of: state, in: stream)].map { $0.map(Int64.init(clamping:)) }
+                    let counts = [state.readCount, try rows.lag(of: state, in: stream, context.rules)].map { $0.map(Int64.init(clamping:)) }
                     return .items([
                         .value(name), .integer(Int64(consumerCount)), .count(state.pendingCount), .value(state.last.text),
                         .integers(counts),

@@ -204,11 +204,14 @@ extension ReadableRows {
     }
 
     /// How many entries the group has not read yet. Nil if that is unknown.
-    func lag(of group: StreamGroup, in stream: Collection) throws -> UInt64? {
+    func lag(of group: StreamGroup, in stream: Collection, _ rules: EntryRules) throws -> UInt64? {
         let state = stream.streamState
         // `readCount` is misleading if an unread entry was deleted, since that entry would count as lag.
         let isCountExact = stream.count == 0 || state.removed == .zero || state.removed < group.last
-        return try ((isCountExact ? group.readCount : nil) ?? addedCount(upTo: group.last, in: stream)).map(state.addedCount.reduced(by:))
+        let lag = try ((isCountExact ? group.readCount : nil) ?? addedCount(upTo: group.last, in: stream)).map(
+            state.addedCount.reduced(by:))
+        // Unread entries that have been trimmed are no lag either. All that remain are unread then.
+        return rules >= .eighth ? lag.map { min($0, stream.count) } : lag
     }
 
     /// How many entries were ever added up to this ID. Nil if that is unknown, because later ones may have been removed.

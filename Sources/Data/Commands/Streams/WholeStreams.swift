@@ -40,7 +40,7 @@ extension ReadableRows {
                     name: consumer, seenAt: state.seenAt, activeAt: state.activeAt, pendingCount: state.pendingCount, pending: pending)
             }
             return WholeStream.Group(
-                name: name, last: group.last, readCount: group.readCount, lag: try lag(of: group, in: stream), consumers: consumers)
+                name: name, last: group.last, readCount: group.readCount, lag: try lag(of: group, in: stream, rules), consumers: consumers)
         }
         return byteCount <= bytesMax ? whole : nil
     }
