@@ -175,6 +175,22 @@ import Testing
         #expect(world.replies == [.outcome(.integer(1))])
     }
 
+    @Test(arguments: [false, true]) func statisticsCountMovedKeyOnceWhileLocalReplicaLags(isSourceBehind: Bool) throws {
+        append("1", to: "n")
+        try run()
+        try takeUpMap()
+        if isSourceBehind { low.local = low.table } else { middle.local = middle.table }
+        try handOver(from: "m", low, middle)()
+        try handOver(from: "t", middle, high)()
+        for _ in 0..<3 {
+            world.replies = []
+            send(.keyspaceStatistics)
+            try run(rounds: 20)
+            let counts: [KeyCounts?] = world.replies.map { if case .outcome(let outcome) = $0 { KeyCounts(outcome) } else { nil } }
+            #expect(counts.map { $0?.keyCount } == [1])
+        }
+    }
+
     @Test func aRandomKeyIsDrawnAgainIfItHasJustMoved() throws {
         append("1", to: "n")
         try run()

@@ -1,5 +1,5 @@
 package import DecreeCommands
-import DecreeRows
+package import DecreeRows
 
 /// The answer to `Query.keyCounts`: what `INFO keyspace` says of each database.
 package struct KeyCounts: Hashable, Sendable {
@@ -41,8 +41,12 @@ package struct KeyCounts: Hashable, Sendable {
         }
     }
 
-    /// Decodes the answer to `Query.keyCounts` or `Query.databaseSizes`. Returns nil for any other outcome.
+    /// Decodes the answer to `Query.keyCounts`, `Query.databaseSizes` or `Query.count`. Returns nil for any other outcome.
     package init?(_ outcome: Outcome) {
+        if case .integer(let count) = outcome, count >= 0 {
+            entries[0].keys = count
+            return
+        }
         let columns = Self.columns
         guard case .integers(let numbers) = outcome, [Database.count, Database.count * columns.count].contains(numbers.count) else {
             return nil
@@ -53,6 +57,8 @@ package struct KeyCounts: Hashable, Sendable {
     }
 
     package var outcome: Outcome { .integers(Self.columns.flatMap { column -> [Int64?] in entries.map { $0[keyPath: column] } }) }
+
+    package func keyCount(in database: Database) -> Int64 { max(0, entries[Int(database.number)].keys) }
 
     package var keyCount: Int64 { entries.reduce(0) { $0 &+ $1.keys } }
 

@@ -437,15 +437,30 @@ extension Router {
 
     /// Adds up the `INFO keyspace` statistics of all shards. It reads this node's own replicas where it has any.
     private func sumKeyspaceStatistics(completion: @escaping Completion) {
-        gatherReplies(shardCount) {
-            keyRangeExecutors[$0].execute(.query(.keyCounts), isLocal: true, completion: $1)
-        } then: { replies in
-            var sum = KeyCounts()
-            for reply in replies {
-                guard case .outcome(let outcome) = reply, let counts = KeyCounts(outcome) else { return completion(reply) }
-                sum.add(counts)
+        checkLocalReplicasKnowAllMoves { [self] isLocal in
+            keyCounter(.keyCounts, isLocal: isLocal, isExact: true, .nodeInternal, failure: completion) { counts in
+                completion(.outcome(counts.compactMap(\.self).reduce(into: KeyCounts()) { $0.add($1) }.outcome))
             }
-            completion(.outcome(sum.outcome))
+            .count()
+        }
+    }
+
+    /// Whether this node's replicas of both shards have seen the end of each split and merge. They apply their logs independently, so
+    /// until then both or neither may count a key.
+    private func checkLocalReplicasKnowAllMoves(then: @escaping (Bool) -> Void) {
+        var receivers: [ShardID: Set<UInt32>] = [:]
+        for shard in cluster.shards where !shard.isSplitCancelled {
+            if let source = shard.source { receivers[source, default: []].insert(shard.id.rawValue) }
+            if let target = shard.target { receivers[shard.id, default: []].insert(target.rawValue) }
+        }
+        guard !receivers.isEmpty else { return then(true) }
+        let sources = cluster.shards.map(\.id).filter { receivers[$0] != nil }
+        gatherReplies(sources.count) {
+            keyRoutes.shardExecutor(sources[$0]).execute(.query(.transfers), isLocal: true, completion: $1)
+        } then: { [self] replies in
+            let departures = replies.map { $0.decodedKeyTransfers?.all.filter(\.hasLeft).compactMap(\.receiver) ?? [] }
+            guard zip(sources, departures).allSatisfy({ receivers[$0, default: []].isSubset(of: $1) }) else { return then(false) }
+            keyRoutes.checkAllKeysHaveArrivedLocally(then: then)
         }
     }
 
@@ -463,17 +478,26 @@ extension Router {
         }
     }
 
+    /// Unless `isExact`, a shard that can't count has one key.
     private func countKeysPerShard(
         isLocal: Bool, in database: Database, isExact: Bool, _ connection: ConnectionID, failure: @escaping Completion,
         success: @escaping ([Int64]) -> Void
     ) {
+        keyCounter(database == .first ? .count : .databaseSizes, isLocal: isLocal, isExact: isExact, connection, failure: failure) {
+            success($0.map { $0?.keyCount(in: database) ?? 1 })
+        }
+        .count()
+    }
+
+    private func keyCounter(
+        _ query: Query, isLocal: Bool, isExact: Bool, _ connection: ConnectionID, failure: @escaping Completion,
+        success: @escaping ([KeyCounts?]) -> Void
+    ) -> KeyCounter {
         KeyCounter(
-            database: database, deadline: isExact ? clock.now() + keyHandOverTimeout : nil, clock: clock, shards: { self.cluster.shards },
+            query: query, deadline: isExact ? clock.now() + keyHandOverTimeout : nil, clock: clock, shards: { self.cluster.shards },
             stages: { self.keyRoutes.shardOrdinalsInKeyMoveOrder(of: self.cluster, isLocal: isLocal) },
             ask: { self.executeInShard(.query($0), at: $1, isLocal: isLocal, connection: connection, completion: $2) }, failure: failure,
-            success: success
-        )
-        .count()
+            success: success)
     }
 
     private static func weightedRandomIndex(from counts: [Int64], by random: UInt64) -> Int? {

@@ -5,13 +5,14 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// Counts a database's keys in each shard, so that a key that moves meanwhile counts exactly once (docs/internals/moving-keys.md, "Counting
+/// Counts the keys of each shard, so that a key that moves meanwhile counts exactly once (docs/internals/moving-keys.md, "Counting
 /// keys").
 struct KeyCounter {
     typealias Completion = (ServiceReply) -> Void
 
-    let database: Database
-    /// Until when a count that a hand-over has spoilt is repeated. Nil if an estimate will do, in which a shard that can't count has one key.
+    /// `count`, `databaseSizes` or `keyCounts`.
+    let query: Query
+    /// Until when a count that a hand-over has spoilt is repeated. Nil if an estimate will do.
     let deadline: Instant?
     let clock: RouterClock
     let shards: () -> [ShardDescription]
@@ -19,15 +20,15 @@ struct KeyCounter {
     let stages: () -> [[Int]]
     let ask: (Query, _ ordinal: Int, @escaping Completion) -> Void
     let failure: Completion
-    /// Gets the counts by ordinal.
-    let success: ([Int64]) -> Void
+    /// Gets the counts by ordinal. In an estimate, a shard that can't count has nil.
+    let success: ([KeyCounts?]) -> Void
 
     func count() {
         let layout = shards()
         let stages = stages()
         let sources = deadline == nil ? [] : stages.dropLast().flatMap(\.self)
         readDepartures(of: sources, in: layout) { before in
-            count(stages[...], in: layout, adding: Array(repeating: 0, count: layout.count)) { numbers in
+            count(stages[...], in: layout, adding: Array(repeating: nil, count: layout.count)) { numbers in
                 readDepartures(of: sources, in: layout) { $0 == before ? success(numbers) : retry() }
             }
         }
@@ -35,21 +36,19 @@ struct KeyCounter {
 
     /// Counts sources before their receivers. In the opposite order, keys that move between the two queries would be counted by neither.
     private func count(
-        _ stages: ArraySlice<[Int]>, in layout: [ShardDescription], adding counted: [Int64], then: @escaping ([Int64]) -> Void
+        _ stages: ArraySlice<[Int]>, in layout: [ShardDescription], adding counted: [KeyCounts?], then: @escaping ([KeyCounts?]) -> Void
     ) {
         guard let ordinals = stages.first else { return then(counted) }
-        // Nodes of older releases do not know the `databaseSizes` query. So database 0 is counted with `count`, which all releases know.
-        askEach(ordinals, database == .first ? .count : .databaseSizes, in: layout) { replies in
+        askEach(ordinals, query, in: layout) { replies in
             var numbers = counted
             for (ordinal, reply) in zip(ordinals, replies) {
                 switch reply {
-                case .outcome(.integer(let number)) where number >= 0: numbers[ordinal] = number
-                case .outcome(.integers(let sizes)) where sizes.count == Database.count:
-                    numbers[ordinal] = max(0, sizes[Int(database.number)] ?? 0)
-                case .keysElsewhere where deadline == nil: numbers[ordinal] = 1
+                case .keysElsewhere where deadline == nil: break
                 case .keysElsewhere: return retry()
                 case .failed, .outcome(.failed): return failure(reply)
-                case .outcome: return failure(.failed(.unavailable("a shard's answer is no count")))
+                case .outcome(let outcome):
+                    guard let counts = KeyCounts(outcome) else { return failure(.failed(.unavailable("a shard's answer is no count"))) }
+                    numbers[ordinal] = counts
                 }
             }
             count(stages.dropFirst(), in: layout, adding: numbers, then: then)

@@ -143,6 +143,16 @@ final class KeyRoutes {
         return stages
     }
 
+    /// Finds out whether each range is served by this node's replica of its owner.
+    func checkAllKeysHaveArrivedLocally(then: @escaping (Bool) -> Void) {
+        let moving = routes.compactMap(\.movingKeysExecutor).filter { !$0.canBypassRoute(forLocalRead: true) }
+        gatherReplies(moving.count) {
+            moving[$0].locateKeys(forLocalRead: true, completion: $1)
+        } then: { _ in
+            then(moving.allSatisfy { $0.canBypassRoute(forLocalRead: true) })
+        }
+    }
+
     /// Waits until this node's own replicas serve all keys that are being merged into the shard at index `ordinal`. `completion` gets nil
     /// on success, and otherwise the failure.
     func locateKeysForLocalRead(mergingInto ordinal: Int, completion: @escaping (ServiceReply?) -> Void) {
