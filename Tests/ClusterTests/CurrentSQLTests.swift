@@ -125,7 +125,7 @@ extension ClusterTests {
             for attempt in 1...8 where holder == nil { holder = try cluster.writeWithoutMajority("\(attempt)-accepted") }
             guard let leader = holder else { return cluster.fail("no leader has accepted the write") }
             cluster.kill(cluster.nodes)
-            let found = try cluster.succeed("sql", cluster.data(of: leader), "SELECT value FROM strings")
+            let found = try cluster.decree(["sql", cluster.data(of: leader), "SELECT value FROM strings"], endsWith: 69)
             cluster.expect(found.contains("accepted\n") && found.contains("may not have chosen"), found)
             let count = found.firstMatch(of: /shows (\d+) writes/).flatMap { Int($0.1) } ?? 0
             cluster.expect(count >= 20, "each write of the pipeline counts: \(found)")

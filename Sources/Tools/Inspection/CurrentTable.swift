@@ -206,14 +206,16 @@ final class CurrentTable {
 
     /// A warning for each other way in which the table may differ from what the node had applied.
     func caveats() throws -> [String] {
-        var lines: [String] = []
-        let uncertain = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
-        if uncertain > 0, try replica?.intersectsEveryQuorum(with: []) == false {
-            lines.append(
-                "\(name) shows \(counted(uncertain, "write")) after slot \(chosenUpTo) that the cluster may not have chosen: this node stopped before it recorded that"
-            )
-        }
+        var lines = try unchosenWritesWarning().map { [$0] } ?? []
         if avoidsCopy, copy != nil { lines.append("\(name) is read from a copy, which gets no later writes") }
         return lines
+    }
+
+    /// Nil unless the table has writes that this node had only accepted. The cluster may have acknowledged them, or dropped them.
+    func unchosenWritesWarning() throws -> String? {
+        let count = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
+        guard count > 0, try replica?.intersectsEveryQuorum(with: []) == false else { return nil }
+        return "\(name) shows \(counted(count, "write")) after slot \(chosenUpTo) that the cluster may not have chosen: "
+            + "this node stopped before it recorded that"
     }
 }

@@ -56,7 +56,8 @@ package struct SQLShell {
         let moved = parts.filter { source.isRunning && $0.table.haveKeysMoved }
         for part in moved { printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice") }
         let short = source.past?.incomplete ?? []
-        let isExact = moved.isEmpty && parts.allSatisfy { $0.table.gaps.isEmpty && !short.contains($0.table.name) }
+        let hasUnchosenWrites = try failing { try parts.contains { try $0.table.unchosenWritesWarning() != nil } }
+        let isExact = moved.isEmpty && !hasUnchosenWrites && parts.allSatisfy { $0.table.gaps.isEmpty && !short.contains($0.table.name) }
         guard code != 0 || isExact || isPartial else {
             throw .unavailable("the answer may be incomplete: ask again, ask another node, or accept that with --partial")
         }
