@@ -96,11 +96,29 @@ extension ClusterTests {
                     return isRefused || reply?.isRefusal == false
                 }
                 cluster.expect(isSettled, "the former cluster's node is not refused")
-                withKnownIssue("A node without the map or the first shard takes a former cluster for its own") {
-                    #expect(reply?.isRefusal == true)
-                } when: {
-                    nodeCount == 4
+                cluster.expect(reply?.isRefusal == true, "GET answers \(String(describing: reply))")
+            }
+        }
+
+        /// The last node has only the map's identity to go by. With `losesDirectories`, the map's nodes have forgotten that too.
+        @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func newMapKeepsItsClustersIdentity(losesDirectories: Bool) async throws {
+            let (identifying, other) = ShardID(name: "low") < ShardID(name: "high") ? ("low", "high") : ("high", "low")
+            let shards = "  \(identifying): { keys: ..m, nodes: [dc1] }\n  \(other): { keys: m.., nodes: [dc4] }"
+            try await withCluster(try Cluster(nodeCount: 4, shards: shards)) { cluster in
+                func identity(_ node: Cluster.Node) -> Data? {
+                    FileManager.default.contents(atPath: cluster.data(of: node) + "/cluster.map/identity")
                 }
+                try cluster.startAll()
+                cluster.insist("SET", "visits", "kept")
+                let former = try #require(identity(cluster.nodes[3]))
+                cluster.kill(cluster.nodes)
+                for node in cluster.nodes.dropLast() {
+                    try FileManager.default.removeItem(atPath: cluster.data(of: node) + (losesDirectories ? "" : "/cluster.map/replica"))
+                }
+                try cluster.startAll()
+                cluster.expect(Deadline(60).wait { cluster.nodes.allSatisfy { identity($0) == former } }, "the identity has changed")
+                let isServed = Deadline(60).wait { (try? RESPClient.ask(cluster.nodes[1].client, ["GET", "visits"]))?.text == "kept" }
+                cluster.expect(isServed, "the last node is refused")
             }
         }
 

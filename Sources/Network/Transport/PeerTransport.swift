@@ -147,6 +147,12 @@ package final class PeerTransport: NetworkPort {
         set { codec.clusterIdentity = newValue }
     }
 
+    /// The map identity in each peer's last hello. Peers that have sent none to this process are absent.
+    package var mapIdentitiesOfPeers: [NodeID: UInt64] {
+        Dictionary(
+            uniqueKeysWithValues: links.compactMap { $0?.peer }.compactMap { peer in codec.mapIdentity(of: peer).map { (peer, $0) } })
+    }
+
     /// Must be set once it is known (see `FrameCodec.mapIdentity`).
     package var mapIdentity: UInt64 {
         get { codec.mapIdentity }

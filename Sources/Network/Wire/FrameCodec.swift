@@ -21,7 +21,7 @@ package final class FrameCodec {
     /// The cluster's identity. It is fixed at the cluster's bootstrap, and stays the same for as long as the cluster exists. 0 while this
     /// node does not know it.
     package var clusterIdentity: UInt64 = 0
-    /// The genesis checksum of the map's group, or 0. It tells clusters apart if one of two nodes does not know `clusterIdentity`.
+    /// A random number in the cluster's map, or 0. It tells clusters apart if one of two nodes does not know `clusterIdentity`.
     package var mapIdentity: UInt64 = 0
     package var mapEpoch: UInt64 = 0
 
@@ -34,6 +34,7 @@ package final class FrameCodec {
         /// The feature level in the peer's last hello. The peer may run another release after a restart.
         var supportedLevel = FeatureLevel.v1
         var mapEpoch: UInt64 = 0
+        var mapIdentity: UInt64 = 0
     }
 
     /// Pass a lower `newestVersion` or `supportedLevel` to simulate an older release.
@@ -78,7 +79,7 @@ package final class FrameCodec {
         try check(hello, from: peer)
         peers[place] = Peer(
             version: min(newestVersion, max(WireVersion.first, hello.newestVersion)), isVersionKnown: true, hasSaidHello: true,
-            supportedLevel: hello.supportedLevel, mapEpoch: hello.mapEpoch)
+            supportedLevel: hello.supportedLevel, mapEpoch: hello.mapEpoch, mapIdentity: hello.mapIdentity)
     }
 
     /// Throws if the frame has a hello that `heard` would refuse. A version 3 header does not distinguish two clusters with the same name
@@ -109,6 +110,11 @@ package final class FrameCodec {
     /// The map epoch in the peer's last hello.
     package func mapEpoch(of peer: NodeID) -> UInt64 { peers[Int(peer.rawValue)].mapEpoch }
 
+    /// The map identity in the peer's last hello. Nil before its first.
+    package func mapIdentity(of peer: NodeID) -> UInt64? {
+        peers[Int(peer.rawValue)].hasSaidHello ? peers[Int(peer.rawValue)].mapIdentity : nil
+    }
+
     /// Whether the peer's running process is known to read Pub/Sub packets.
     package func acceptsPubSubPackets(_ peer: NodeID) -> Bool { version(for: peer) > WireVersion.first && supportedLevel(of: peer) >= .v4 }
 
@@ -118,7 +124,7 @@ package final class FrameCodec {
     /// Whether an identity may be this cluster's. Either identity is 0 while its node does not know of the cluster's bootstrap yet.
     private func isOwn(_ identity: UInt64) -> Bool { identity == 0 || clusterIdentity == 0 || identity == clusterIdentity }
 
-    /// Whether the hello is of another map. A cluster can start a new map, so this counts only if cluster identities can't be compared.
+    /// Whether the hello is of another map. Equal cluster identities prove more, so this counts only if those can't be compared.
     private func hasForeignMap(_ hello: Hello) -> Bool {
         guard hello.cluster == 0 || clusterIdentity == 0 else { return false }
         return hello.mapIdentity != 0 && mapIdentity != 0 && hello.mapIdentity != mapIdentity

@@ -6,7 +6,7 @@ import NIOCore
 ///
 ///     newest version u8 (never 0), supported feature level u16, identity of the cluster u64 (0: not known yet),
 ///     checksum of the cluster's name and shards u64, hash of the sender's name u32, epoch of the sender's map u64,
-///     identity of the map's group u64 (zeros at the end are left out)
+///     identity of the map u64 (zeros at the end are left out)
 package struct Hello: Hashable, Sendable {
     private static let byteCountMin: Int = 23
 
@@ -19,7 +19,7 @@ package struct Hello: Hashable, Sendable {
     package let name: UInt32
     /// 0 if the sender has no map, or is older than release 0.4.0.
     package private(set) var mapEpoch: UInt64
-    /// The genesis checksum of the map's group. 0 if the sender has no replica of it, or is older than release 0.8.0.
+    /// 0 if the sender has not read the map's identity yet, or is older than release 0.8.0.
     package private(set) var mapIdentity: UInt64
 
     package init(

@@ -38,6 +38,7 @@ package final class RunningNode: Sendable {
         let node = configuration.node
         let (access, usersInFiles) = try AccessFiles.read(configurationPath, cluster, node)
         let hasMap = configuration.copy != nil
+        let mapIdentity = MapIdentity(in: directory, hadMap: hasMap)
         let leftovers = LeftoverReplicas(configuration)
         let knownChanges = try NodeUsers.copy(in: directory)
         let isNew = knownChanges == nil || NodeUsers.isNew(directory, hasMap: hasMap)
@@ -87,6 +88,7 @@ package final class RunningNode: Sendable {
         let parts = NodeParts(
             groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
             encryption: access.encryption, facts: SharedNodeInfo(users: protection.admitted(users)), fileText: configuration.text,
+            mapIdentity: mapIdentity,
             requests: requests,
             manager: manager, log: log)
         do {

@@ -18,6 +18,7 @@ struct DirectoryClaim: Sendable {
     /// The cluster as of the first map that the node read.
     let cluster: ClusterDescription
     let presentCluster: @Sendable () async -> ClusterDescription
+    let identity: MapIdentity
     let runtime: NodeRuntimeHandle
     let log: Logger
 
@@ -37,9 +38,12 @@ struct DirectoryClaim: Sendable {
         let predatesDirectoryID = !FileLookup.mayExist(Self.path(in: directory))
         var delay = Self.retryMilliseconds.lowerBound
         var reportedFailure: String? = nil
+        var hasIdentity = false
         while true {
             do throws(ExitFailure) {
-                if try await tryClaim(predatesDirectoryID: predatesDirectoryID) {
+                // The identity comes first, so that no shard begins in a directory that lacks it.
+                if !hasIdentity { hasIdentity = try await identity.agree(among: peers(), runtime) }
+                if hasIdentity, try await tryClaim(predatesDirectoryID: predatesDirectoryID) {
                     return await runtime.mapIsKnown(isDirectoryClaimed: true)
                 }
             } catch {
@@ -52,6 +56,8 @@ struct DirectoryClaim: Sendable {
             delay = min(delay + delay / 4, Self.retryMilliseconds.upperBound)
         }
     }
+
+    private func peers() async -> [NodeID] { await presentCluster().nodes.map(\.id).filter { $0 != node.id } }
 
     /// Records this directory unconditionally, because the operator has given up the node's previous one.
     func replaceClaim() async throws(ExitFailure) {

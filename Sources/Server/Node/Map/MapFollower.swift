@@ -47,7 +47,7 @@ actor MapFollower {
     var claim: DirectoryClaim {
         DirectoryClaim(
             directory: configuration.directory, node: parts.node, cluster: configuration.cluster,
-            presentCluster: { await self.configuration.cluster }, runtime: runtime, log: parts.log)
+            presentCluster: { await self.configuration.cluster }, identity: parts.mapIdentity, runtime: runtime, log: parts.log)
     }
     var epoch: Int { configuration.copy?.map.epoch ?? 0 }
 

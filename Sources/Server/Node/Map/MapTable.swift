@@ -15,6 +15,7 @@ struct MapTable: Sendable {
     /// `ClusterRows` does not list these rows, so changing them does not count as a change of the map.
     static let usersKey: String = StoredACLUsers.clusterMapKey
     static let protectionKey: String = "protection"
+    private static let identityKey: String = "identity"
 
     init(_ runtime: NodeRuntimeHandle) { self.runtime = runtime }
 
@@ -47,12 +48,20 @@ struct MapTable: Sendable {
 
     /// Records `id` as the node's directory, unless the map already has one. Returns the recorded ID.
     func claimDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) -> String {
-        let key = MapRows.directoryKey(of: node)
-        if let recorded = try await directory(of: node) { return recorded }
-        guard case .success(true) = await replace(row: key, nil, with: id) else {
-            throw .unavailable("the map did not record the directory")
+        try await claim(MapRows.directoryKey(of: node), for: id)
+    }
+
+    func identity() async throws(ExitFailure) -> String? { try await values(of: [Self.identityKey], isLocal: false).values.first }
+
+    /// Records the `MapIdentity`, unless the map already has one. Returns the recorded one.
+    func claimIdentity(_ identity: String) async throws(ExitFailure) -> String { try await claim(Self.identityKey, for: identity) }
+
+    private func claim(_ key: String, for value: String) async throws(ExitFailure) -> String {
+        if case .success(true) = await replace(row: key, nil, with: value) { return value }
+        guard let recorded = try await values(of: [key], isLocal: false).values.first else {
+            throw .unavailable("the map did not record its row \(key)")
         }
-        return id
+        return recorded
     }
 
     func setDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) { try await set(MapRows.directoryKey(of: node), to: id) }

@@ -177,9 +177,7 @@ extension LoopReplicas: HostPort {
     }
 
     private func publishIdentity(of server: ShardServer) {
-        let id = server.settings.shard.id
-        if id == identifyingShard { shards.identifyCluster(by: server.genesisChecksum) }
-        if id == ClusterDescription.mapID { shards.identifyMap(by: server.genesisChecksum) }
+        if server.settings.shard.id == identifyingShard { shards.identifyCluster(by: server.genesisChecksum) }
     }
 
     func log(_ text: String, about shard: ShardDescription) { NodeLog.of(shard.name, parts.log).notice("\(text)") }

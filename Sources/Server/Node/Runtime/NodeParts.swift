@@ -18,6 +18,7 @@ struct NodeParts: Sendable {
     let encryption: Encryption?
     let facts: SharedNodeInfo
     let fileText: String
+    let mapIdentity: MapIdentity
     let requests: NodeRequests
     let manager: ServiceManager?
     let log: Logger

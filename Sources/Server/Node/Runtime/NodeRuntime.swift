@@ -43,6 +43,7 @@ final class NodeRuntime {
         let gaps = isFirst ? UnreachableShardProbe(node: node.id, shards: shards) : nil
         shards.gaps = gaps
         sentinel = gaps.map { SentinelWatch(node: node.id, shards: shards, gaps: $0, log: log) }
+        transport?.mapIdentity = parts.mapIdentity.stored
         shards.transport = transport
         shards.roleStatus = roleStatus
         replicas = LoopReplicas(parts, shards: shards)
@@ -138,6 +139,10 @@ final class NodeRuntime {
         describer.map = map
         ports?.peers.setRemovedNodes(removed, epoch: UInt64(map.epoch), haveFormerIdentity: map.epoch > NodeRecovery.recoveryEpochIncrement)
     }
+
+    var mapIdentitiesOfPeers: [NodeID: UInt64] { shards.transport?.mapIdentitiesOfPeers ?? [:] }
+
+    func use(mapIdentity: UInt64) { shards.transport?.mapIdentity = mapIdentity }
 
     var newestMapEpochOfPeers: Int { Int(clamping: shards.transport?.newestMapEpochOfPeers ?? 0) }
 

@@ -169,16 +169,19 @@ final class NodeRuntimeHandle: Sendable {
 
     func tellPeers(_ notice: NodeNotice) async { try? await first.eventLoop.submit { [first] in first.value.tellPeers(notice) }.get() }
 
-    func newestMapEpochOfPeers() async -> Int {
-        // Hold the lock, so that nothing is submitted to an event loop that has shut down.
-        let epoch = groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.newestMapEpochOfPeers } }
-        return (try? await epoch?.get()) ?? 0
-    }
+    func newestMapEpochOfPeers() async -> Int { await askFirstLoop { $0.newestMapEpochOfPeers } ?? 0 }
 
-    func heardPeers() async -> Set<NodeID> {
+    func mapIdentitiesOfPeers() async -> [NodeID: UInt64] { await askFirstLoop { $0.mapIdentitiesOfPeers } ?? [:] }
+
+    func use(mapIdentity: UInt64) async { await askFirstLoop { $0.use(mapIdentity: mapIdentity) } }
+
+    func heardPeers() async -> Set<NodeID> { await askFirstLoop { $0.heardPeers } ?? [] }
+
+    /// Nil once the node has stopped.
+    private func askFirstLoop<Value: Sendable>(_ question: @escaping @Sendable (NodeRuntime) -> Value) async -> Value? {
         // Hold the lock, so that nothing is submitted to an event loop that has shut down.
-        let peers = groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.heardPeers } }
-        return (try? await peers?.get()) ?? []
+        let answer = groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in question(first.value) } }
+        return try? await answer?.get()
     }
 
     /// Whether some node is known to run a release below this level.

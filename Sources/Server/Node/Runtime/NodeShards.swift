@@ -116,8 +116,6 @@ final class NodeShards: LoopMember {
 
     func identifyCluster(by checksum: UInt64) { on(LoopPlacement.first) { $0.transport?.clusterIdentity = checksum } }
 
-    func identifyMap(by checksum: UInt64) { on(LoopPlacement.first) { $0.transport?.mapIdentity = checksum } }
-
     func rolesChanged() { on(LoopPlacement.first) { $0.roleStatus?.changed() } }
 
     /// Hands over the leadership of the shards on all loops.
