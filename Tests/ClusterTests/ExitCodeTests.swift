@@ -36,9 +36,23 @@ extension ClusterTests {
 
     @Test func recoverRefusesASurvivorThatMightLoseKeys() throws {
         expect(try StandInNode.run("recover"), endsWith: 64, says: "add --lost dc2,dc3")
-        expect(try StandInNode.run("recover", featureLevel: 3), endsWith: 78, says: "runs decree 0.3.0, which can't recover")
         expect(try StandInNode.run("recover", replica: #""isCheckingTable": true"#), endsWith: 69, says: "checks its replica of all")
         expect(try StandInNode.run("recover", replica: #""stoppedByDamage": "a row""#), endsWith: 78, says: "has stopped its damaged")
+    }
+
+    @Test(arguments: ["recover", "trust", "replace"]) func toolRefusesANodeBelowTheFloor(tool: String) throws {
+        let run =
+            tool == "recover" ? try StandInNode.run(tool, featureLevel: 6) : try StandInNode.run(tool, "--node", "dc1", featureLevel: 6)
+        expect(run, endsWith: 78, says: "dc1 runs decree 0.6.0, which is too old for this release: upgrade it through 0.7.0, or stop all")
+    }
+
+    @Test func statusShowsANodeBelowTheFloor() throws {
+        expect(try StandInNode.run("status", featureLevel: 6), endsWith: 0, says: "dc1 runs decree 0.6.0, which is too old")
+    }
+
+    @Test(arguments: [7, 8]) func toolAcceptsANewShardAtLevel1(supportedLevel: Int) throws {
+        let run = try StandInNode.run("recover", featureLevel: supportedLevel, replica: #""featureLevel": 1"#)
+        expect(run, endsWith: 64, says: "add --lost dc2,dc3")
     }
 
     private func expect(

@@ -16,8 +16,20 @@ extension ClusterTests {
                     cluster.expect(ending == .exited(0), "verify of \(node.name): \(ending) \(output)")
                 }
                 try cluster.startServing()
-                try Self.expectContents(of: released, cluster)
+                try Self.expectContents(of: released, cluster, at: cluster.nodes)
                 try cluster.expectIntegrity()
+            }
+        }
+
+        /// A group below the floor takes no commands, so its level must rise without the absent member.
+        @Test(.timeLimit(.minutes(5)), arguments: ReleasedFiles.all)
+        func stoppedDirectoriesServeWithOneMemberDown(released: ReleasedFiles) async throws {
+            try await withCluster { cluster in
+                try released.unpack("stopped", for: cluster)
+                let majority = Array(cluster.nodes.dropLast())
+                for node in majority { try cluster.start(node) }
+                guard cluster.waitUntilServing(majority, seconds: 60) else { return }
+                try Self.expectContents(of: released, cluster, at: majority)
             }
         }
 
@@ -34,14 +46,14 @@ extension ClusterTests {
                     cluster.expect(ending == .exited(0), "restore for \(node.name): \(ending) \(output)")
                 }
                 try cluster.startServing()
-                try Self.expectContents(of: released, cluster)
+                try Self.expectContents(of: released, cluster, at: cluster.nodes)
             }
         }
 
-        private static func expectContents(of released: ReleasedFiles, _ cluster: Cluster) throws {
-            guard released != .first else { return try expectKeys(try released.expected(), cluster) }
+        private static func expectContents(of released: ReleasedFiles, _ cluster: Cluster, at nodes: [Cluster.Node]) throws {
+            guard released != .first else { return try expectKeys(try released.expected(), cluster, at: nodes) }
             let answers = try released.answers()
-            for node in cluster.nodes {
+            for node in nodes {
                 let client = try RESPClient(node.client, seconds: 20)
                 for answer in answers {
                     _ = try client.ask(["SELECT", "\(answer.database)"])
@@ -54,8 +66,8 @@ extension ClusterTests {
         }
 
         /// Every key has its value at every node. The only other keys are those that the harness writes.
-        private static func expectKeys(_ expected: [String: String], _ cluster: Cluster) throws {
-            for node in cluster.nodes {
+        private static func expectKeys(_ expected: [String: String], _ cluster: Cluster, at nodes: [Cluster.Node]) throws {
+            for node in nodes {
                 let client = try RESPClient(node.client, seconds: 10)
                 for shard in ["a", "b"] {
                     let keys = expected.keys.filter { $0.hasPrefix(shard) }.sorted()
@@ -69,7 +81,7 @@ extension ClusterTests {
                         }
                     }
                 }
-                let ready = cluster.nodes.count * 2
+                let ready = nodes.count * 2
                 let count = try client.ask(["DBSIZE"])
                 cluster.expect(
                     count == .integer(Int64(expected.count + ready)), "\(node.name) has \(count) keys, and there were \(expected.count)")

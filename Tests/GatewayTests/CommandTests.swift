@@ -220,7 +220,6 @@ private let exchanges: [Exchange] = [
     @Test func serviceFailuresMapToErrorCodes() throws {
         let failures: [(ServiceReply, String)] = [
             (.failed(.noShardForKey("no shard owns a")), "-NOSHARD no shard owns a\r\n"),
-            (.failed(.keysSpanShards("two shards")), "-CROSSSHARD two shards\r\n"),
             (.failed(.unavailable("no\r\nleader")), "-UNAVAILABLE no  leader\r\n"),
             (.failed(.indeterminate("no answer")), "-INDETERMINATE no answer\r\n"),
             (.failed(.busy("full")), "-BUSY full\r\n"),

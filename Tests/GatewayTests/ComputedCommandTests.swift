@@ -198,16 +198,4 @@ import Testing
         try client.send(request(["PFADD", "a", String(repeating: "x", count: 200)]))
         #expect(client.service.requests.map { if case .command(.mutation(.procedure)) = $0 { true } else { false } } == [true])
     }
-
-    @Test func pfmergeRunsAsProcedureAtOldFeatureLevel() throws {
-        let client = try TestClient()
-        // At this feature level, the group may lack the operation.
-        client.service.knownLevel = 0
-        try client.send(request(["PFMERGE", "a1", "a2"]))
-        let words = ["PFMERGE", "a1", "a2"].map { Array($0.utf8) }
-        #expect(
-            client.service.requests == [
-                .command(.mutation(.procedure(Procedure(requests: [CopiedArguments(words)], keys: Array(words.dropFirst())))))
-            ])
-    }
 }

@@ -164,39 +164,22 @@ import Testing
         #expect(sent.last == "tried")
     }
 
-    @Test(arguments: [(2, 2, "script"), (2, 2000, "amongProcedures"), (0, 2000, "script")] as [(UInt16, Int, String)])
-    func transactionTooLargeForOldScriptFormatWaitsForLevelThree(level: UInt16, count: Int, expected: String) throws {
-        client.service.knownLevel = level
-        let source = Array(repeating: UInt8(ascii: " "), count: 20_000)
-        client.gateway.handleBroadcast(.script(source))
-        let hash = String(decoding: SHA1.hexadecimal(source), as: UTF8.self)
-        try client.send(lines("MULTI") + lines("EVALSHA \(hash) 1 a", times: count) + lines("EXEC"))
-        #expect(sent == [expected])
-    }
-
-    @Test(arguments: [(UInt16(4), ["write"]), (UInt16(5), ["write", "1 logged"])])
-    func witnessSendsPipelinedReadThroughLogFromLevelFive(level: UInt16, expected: [String]) throws {
+    @Test func witnessSendsPipelinedReadThroughLog() throws {
         client.service.isWitness = true
-        client.service.knownLevel = level
         try client.send(lines("SET a 1;GET a"))
-        #expect(sent == expected)
+        #expect(sent == ["write", "1 logged"])
     }
 
     @Test(arguments: [("HGET a f", 2), ("TTL a", 2), ("HGETALL a", 2), ("MULTI;HGETALL a;EXEC", 2), ("SRANDMEMBER a -99999", 1)])
     func witnessSendsReadThroughLogUnlessKnownToBeSlow(read: String, expected: Int) throws {
         client.service.isWitness = true
-        client.service.knownLevel = 5
-        try TestClient(beside: client).send(lines("SET b 1;" + read))
-        #expect(sent == ["write"], "replicas of 0.5.0 might take long for it")
-        client.service.knownLevel = 6
         try client.send(lines("SET b 1;" + read))
-        #expect(sent.count == 1 + expected)
+        #expect(sent.count == expected)
     }
 
     @Test(arguments: [(1, 9), (100_000, 1)])
     func witnessAllowsMoreLoggedReadsAfterSmallReplies(byteCount: Int, expected: Int) throws {
         client.service.isWitness = true
-        client.service.knownLevel = 5
         try client.send(lines("SET a 1;GET a", times: 30))
         #expect(sent == ["write", "1 logged", "write"])
         let value = Outcome.value(Array(repeating: 48, count: byteCount))

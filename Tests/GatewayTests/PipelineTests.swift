@@ -7,27 +7,6 @@ import NIOEmbedded
 import Testing
 
 @Suite struct PipelineTests {
-    /// This is the behavior below feature level 3.
-    @Test func pipelineWaitsWhenSwitchingBetweenReadsAndWrites() throws {
-        let client = try TestClient()
-        let service = client.service
-        (service.answersAtOnce, service.knownLevel) = (false, 2)
-        try client.send("SET a 1\r\nINCR a\r\nGET a\r\nMGET a b\r\nSET a 9\r\nPING\r\n")
-        #expect(service.requests.count == 2, "both mutations, and no query before they are answered")
-        service.answer()
-        client.channel.embeddedEventLoop.run()
-        #expect(service.requests.count == 2)
-        service.answer()
-        client.channel.embeddedEventLoop.run()
-        #expect(service.requests.count == 4, "both queries, and not the mutation behind them")
-        #expect(try client.received() == "+OK\r\n:2\r\n")
-        service.answerAllBackwards()
-        client.channel.embeddedEventLoop.run()
-        #expect(service.requests.count == 5)
-        service.answer()
-        #expect(try client.received() == "$1\r\n2\r\n*2\r\n$1\r\n2\r\n$-1\r\n+OK\r\n+PONG\r\n")
-    }
-
     @Test func repliesKeepTheOrderOfTheirRequests() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false

@@ -19,15 +19,6 @@ import Testing
         #expect(try shard.reply(try shard.run(procedure(lines))) == "*4\r\n:1\r\n+OK\r\n$-1\r\n:0\r\n")
     }
 
-    @Test(arguments: [("select 1", true), ("SELECT 0", false), ("DELEX a IFNE 1", true), ("DELEX a IFEQ 1", false), ("DIGEST a", true)])
-    func procedureWithNewerCommandRequiresFeatureLevelFour(line: String, isNew: Bool) throws {
-        let client = try TestClient()
-        client.service.answersAtOnce = false
-        try client.send("MULTI\r\n\(line)\r\nEVAL return(1) 0\r\nEXEC\r\n")
-        let levels = client.service.requests.compactMap { if case .command(let command) = $0 { command.neededLevel } else { UInt16?.none } }
-        #expect(levels.map { $0 == 4 } == [isNew])
-    }
-
     @Test func transactionRunsCommandsQueuedAfterSubscribe() throws {
         let client = try TestClient()
         try client.send("MULTI\r\nSUBSCRIBE c\r\nSELECT 1\r\nSET a 1\r\nEXEC\r\nUNSUBSCRIBE\r\n")

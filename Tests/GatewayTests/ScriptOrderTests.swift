@@ -93,18 +93,4 @@ import Testing
         try client.send(request("WATCH", "a") + request("GET", "a"))
         #expect(client.service.waitingCount == 1)
     }
-
-    /// This is the behavior below feature level 3.
-    @Test func aTransactionThatOnlyReadsKeepsItsOrderWithWrites() throws {
-        let client = try TestClient()
-        (client.service.answersAtOnce, client.service.knownLevel) = (false, 2)
-        try client.send(request("SET", "a", "1") + request("MULTI") + request("GET", "a") + request("EXEC") + request("SET", "a", "2"))
-        var replies = ""
-        for _ in 0..<3 {
-            try #require(client.service.waitingCount == 1)
-            client.service.answer()
-            replies += try client.received()
-        }
-        #expect(replies == "+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n$1\r\n1\r\n+OK\r\n")
-    }
 }

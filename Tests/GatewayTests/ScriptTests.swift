@@ -208,7 +208,7 @@ struct ScriptShard {
     @Test(arguments: [("", "-UNAVAILABLE"), ("redis.call('INCR', 'a')", "-ERR"), ("redis.call('PUBLISH', 'c', 'm')", "-ERR")])
     func tooNewCommandIsRetryableOnlyIfScriptHadNoEffects(beginning: String, code: String) throws {
         var shard = try ScriptShard()
-        shard.level = .v2
+        shard.level = FeatureLevel(rawValue: 2)
         #expect(
             try shard.evaluate(beginning + " redis.call('MSETEX', 1, 'b', 'x', 'EX', 9)").reply.contains(
                 code + " this command can be used once"))
@@ -482,25 +482,5 @@ struct ScriptShard {
         try client.send(request("EXEC"))
         let sent = try procedure(client)
         #expect(sent.requests.count == 500 && sent.sources.map(\.text) == [Array(source.utf8)])
-    }
-
-    @Test(arguments: ["EVAL", "EVAL_RO"]) func olderLeaderGetsScriptSourceInsteadOfHash(name: String) throws {
-        let client = try TestClient()
-        client.service.knownLevel = 2
-        try client.send(request(name, "return 1", "1", "a", "b"))
-        let words = [name, "return 1", "1", "a", "b"].map { Array($0.utf8) }
-        #expect(try procedure(client) == Procedure(requests: [CopiedArguments(words)], keys: [words[3]]))
-    }
-
-    /// This is the behavior below feature level 3.
-    @Test func scriptsAndOtherCommandsWaitForEachOther() throws {
-        let client = try TestClient()
-        (client.service.answersAtOnce, client.service.knownLevel) = (false, 2)
-        try client.send(
-            request("SET", "a", "1") + request("EVAL", "return 1", "0") + request("EVAL", "return 2", "0") + request("GET", "a"))
-        #expect(client.service.waitingCount == 1)
-        client.service.answer()
-        _ = try client.received()
-        #expect(client.service.waitingCount == 2)
     }
 }

@@ -84,8 +84,6 @@ final class ScriptedService: CommandService, InlineTable {
     func shardPlacement(of keys: [[UInt8]]) -> KeyPlacement {
         hasShardForEachLetter && Set(keys.map(\.first)).count > 1 ? .severalShards : .oneShard
     }
-    var knownLevel: UInt16 = .max
-    func featureLevel(of key: [UInt8]?) -> UInt16 { knownLevel }
     var isWitness = false
     func hasLocalTable(for key: [UInt8]) -> Bool { !isWitness }
     var shardCount = 1
@@ -105,7 +103,7 @@ final class ScriptedService: CommandService, InlineTable {
         switch request {
         case .command(.query(let query)), .localReplicaQuery(let query): return .outcome(outcome(of: query))
         case .command(.mutation(let mutation)): return .outcome(outcome(of: mutation))
-        case .crossShardProcedure: return .failed(.keysSpanShards("the script uses a key of another shard"))
+        case .crossShardProcedure: return .failed(.unavailable("the script uses a key of another shard"))
         case .scan(let cursor, let count, let pattern, _, let kind, let database):
             return .outcome(page(after: Int(cursor), count, pattern, kind, in: database))
         case .totalKeyCount(_, let database): return .outcome(.integer(sizes[Int(database.number)]))

@@ -31,7 +31,7 @@ final class SentinelCluster {
     var cuts: Set<Set<Int>> = []
     var dead: Set<Int> = []
     var stopping: Set<Int> = []
-    /// Nodes that send no reports, like those of an earlier release.
+    /// Nodes that send no reports.
     var mute: Set<Int> = []
     var gaps: [Int: Int] = [:]
     private let numbers: ClosedRange<Int>

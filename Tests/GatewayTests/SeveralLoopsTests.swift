@@ -83,7 +83,7 @@ import Testing
         let (first, second) = try clients()
         _ = try second.ask("SUBSCRIBE", "news")
         #expect(try first.ask("PUBLISH", "news", "one") == ":1\r\n")
-        second.gateway.handleBroadcast(.published(Publication(channel: Array("news".utf8), payload: Array("two".utf8))))
+        #expect(try TestClient(beside: second).ask("PUBLISH", "news", "two") == ":1\r\n")
         #expect(try first.ask("PUBLISH", "news", "three") == ":1\r\n")
         let left = "*3\r\n$11\r\nunsubscribe\r\n$4\r\nnews\r\n:0\r\n"
         #expect(try second.ask("UNSUBSCRIBE") == ["one", "two", "three"].map(message).joined() + left)

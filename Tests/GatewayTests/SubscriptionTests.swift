@@ -93,11 +93,12 @@ import Testing
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send(request("GET", "x") + request("SUBSCRIBE", "a"))
-        client.gateway.handleBroadcast(.published(Publication(channel: Array("a".utf8), payload: [])))
+        let publisher = try TestClient(beside: client)
+        #expect(try publisher.ask("PUBLISH", "a", "early") == ":0\r\n")
         #expect(try client.received() == "")
         client.service.answer()
         #expect(try client.received() == "$-1\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n")
-        client.gateway.handleBroadcast(.published(Publication(channel: Array("a".utf8), payload: Array("x".utf8))))
+        _ = try publisher.ask("PUBLISH", "a", "x")
         #expect(try client.received() == message("message", "a", "x"))
     }
 
@@ -147,7 +148,7 @@ import Testing
         #expect(try client.ask("CLIENT", "REPLY", "OFF") == "")
         #expect(try client.ask("SUBSCRIBE", "a") == "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n")
         #expect(try client.ask("PING") == "")
-        client.gateway.handleBroadcast(.published(Publication(channel: Array("a".utf8), payload: Array("x".utf8))))
+        _ = try TestClient(beside: client).ask("PUBLISH", "a", "x")
         #expect(try client.received() == message("message", "a", "x"))
         let newer = try TestClient(beside: client)
         _ = try newer.ask("HELLO", "3")

@@ -23,13 +23,6 @@ import Testing
         #expect(try client.ask("COPY", "a", "b", "DB", "2") == ":1\r\n")
     }
 
-    @Test(arguments: [("-decree|relay", true), ("+sentinel|reset", true), ("-xdelex", false), ("+cluster|slots", false)])
-    func ruleWithNewSubcommandIsUnknownToOlderNodes(rule: String, isNew: Bool) throws {
-        var changes = UserChanges()
-        _ = try changes.apply(.set(name: "u", rules: [rule]), usersFromFiles: .unrestricted)
-        #expect(changes.ruleUnknownToOlderNodes(for: "u") == (isNew ? rule : nil))
-    }
-
     @Test(arguments: [
         ("+select|0 +select|2", "0 2"), ("+@all -select +SELECT|1", "1"), ("+select +select|1", "0 1 2"), ("+select|1 -select", ""),
         ("+select|1 -@connection +select|2", "2"), ("+select|1 -@all", ""), ("+select|1 (+select|2) +debug|object", "1 2"),
@@ -39,7 +32,6 @@ import Testing
         var changes = UserChanges()
         _ = try changes.apply(
             .set(name: "default", rules: ["-@all"] + rules.split(separator: " ").map(String.init)), usersFromFiles: .unrestricted)
-        #expect((changes.ruleUnknownToOlderNodes(for: "default") == nil) == allowed.isEmpty)
         for users in [changes.applied(to: .unrestricted), try Users(text: "user default on nopass \(rules)")] {
             let client = try TestClient()
             client.gateway.setUsers(users)

@@ -5,17 +5,17 @@ import Testing
 extension Fixture {
     /// The first node leads at `level`, all nodes have streams, and every replica has applied the whole log.
     static func steady(
-        _ count: UInt16 = 3, reads: ReadMode = .everywhere, level: FeatureLevel = .newest, witness: NodeID? = nil, quiesces: Bool = false
+        _ count: UInt16 = 3, reads: ReadMode = .everywhere, witness: NodeID? = nil, quiesces: Bool = false
     ) throws -> Fixture {
         var settings = Settings()
         settings.alpha = 64
         settings.reads = reads
-        var fixture = try Fixture(count, settings: settings, supporting: level, isBootstrapped: witness == nil, quiesces: quiesces)
+        var fixture = try Fixture(count, settings: settings, supporting: .newest, isBootstrapped: witness == nil, quiesces: quiesces)
         if let witness { fixture.wipe(witness, incarnation: Incarnation(random: 1, isWitness: true).rawValue) }
         let members = fixture.members
         for node in members { fixture.step(node, .streamsChanged(with: members.filter { $0 != node })) }
         try fixture.run(for: 3_000)
-        try #require(fixture.leaderOfAll() == members[0] && fixture[members[0]].level == level)
+        try #require(fixture.leaderOfAll() == members[0] && fixture[members[0]].level == .newest)
         // An idle leader would skip every other heartbeat.
         if !quiesces { fixture.propose(["first"], at: members[0]) }
         try fixture.run(for: 300)

@@ -32,7 +32,8 @@ struct Fixture {
     private var lastNumber: UInt32 = 0
 
     init(
-        _ count: UInt16 = 3, settings: Settings = Settings(), supporting level: FeatureLevel = .v1, isBootstrapped: Bool = true,
+        _ count: UInt16 = 3, settings: Settings = Settings(), supporting level: FeatureLevel = .floor, isBootstrapped: Bool = true,
+        beginsAtFloor: Bool = true,
         origins: [Origin] = [], drawing: Set<NodeID> = [], placed: [NodeID]? = nil, firstMembers: [NodeID]? = nil, quiesces: Bool = false
     ) throws {
         self.quiesces = quiesces
@@ -48,7 +49,9 @@ struct Fixture {
         }
         if isBootstrapped {
             let genesis = genesis.filter { firstMembers?.contains($0.node) ?? true }
+            let floor = ChosenSettings(slot: Slot(1), settings: ReplicatedSettings(level: .floor, alpha: settings.alpha))
             for index in genesis.map({ index($0.node) }) {
+                if beginsAtFloor { ledgers[index].settings = [floor] }
                 try ledgers[index].commit(
                     LedgerWrite(
                         number: 1, membership: Membership(stage: .bootstrapped, genesis: genesis),

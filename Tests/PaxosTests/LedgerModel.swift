@@ -18,7 +18,7 @@ struct LedgerModel {
     private(set) var chosenUpTo = Slot.none
     private(set) var membership = Membership(stage: .bootstrapping, genesis: [])
     private(set) var configurations: [ChosenConfiguration] = []
-    private(set) var settings: [ChosenSettings] = []
+    var settings: [ChosenSettings] = []
     private(set) var compactedUpTo = Slot.none
     private(set) var stampAtCompacted = Stamp.zero
     /// Indexed by slot − 1.

@@ -8,7 +8,7 @@ import Testing
     @Test func aLevelRisesOnceEveryMemberSupportsIt() throws {
         var fixture = try Fixture(supporting: .newest)
         try fixture.elect(n1)
-        #expect(levels(fixture) == [.v1, .v1, .v1])
+        #expect(levels(fixture) == [.floor, .floor, .floor])
         try fixture.beat(n1, times: 4)
         #expect(levels(fixture) == [.newest, .newest, .newest])
         #expect(fixture.notices.count { $0 == .raisesLevel(.newest) } == 1)
@@ -17,7 +17,7 @@ import Testing
         #expect(fixture[n1].lastSlot == last, "once")
     }
 
-    @Test(arguments: [FeatureLevel.newest, .v7, .v6, .v5, .v4, .v3, .v2, .v1])
+    @Test(arguments: [FeatureLevel.newest, .floor])
     func initialLevelSurvivesRestartsAndLossOfAMember(oldest: FeatureLevel) throws {
         var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
         fixture.supportedLevels[2] = oldest
@@ -45,11 +45,11 @@ import Testing
 
     @Test func levelDoesNotRiseWhileOneMemberIsOld() throws {
         var fixture = try Fixture(supporting: .newest)
-        fixture.supportedLevels[2] = .v1
+        fixture.supportedLevels[2] = .floor
         fixture.restart(n3)
         try fixture.elect(n1)
         try fixture.beat(n1, times: 30)
-        #expect(levels(fixture) == [.v1, .v1, .v1])
+        #expect(levels(fixture) == [.floor, .floor, .floor])
         fixture.supportedLevels[2] = .newest
         fixture.restart(n3)
         try fixture.beat(n1, times: 30)
@@ -65,7 +65,14 @@ import Testing
             fixture.tick(n1)
             try fixture.settle { $0.to.node == n3 || $0.from.node == n3 }
         }
-        #expect(levels(fixture) == [.v1, .v1, .v1])
+        #expect(levels(fixture) == [.floor, .floor, .floor])
+    }
+
+    /// No older program can return: nodes refuse it.
+    @Test func levelRisesToTheFloorWhileOneMemberIsUnreachable() throws {
+        var fixture = try Fixture(supporting: .newest, beginsAtFloor: false)
+        try fixture.live(60) { $0.to.node == n3 || $0.from.node == n3 }
+        #expect(levels(fixture) == [.floor, .floor, .v1])
     }
 
     /// A release with another default for α does not change the α of an existing group.
@@ -79,7 +86,7 @@ import Testing
         try fixture.settle()
         try fixture.beat(n1, times: 30)
         let ledger = fixture.ledgers[1]
-        #expect(ledger.settings.map(\.settings) == [ReplicatedSettings(level: .newest, alpha: 64)])
+        #expect(ledger.settings.last?.settings == ReplicatedSettings(level: .newest, alpha: 64))
         let group = Group(
             state: ledger.state(node: n2, appliedUpTo: ledger.chosenUpTo), appliedUpTo: ledger.chosenUpTo, firstMembers: fixture.members,
             preferredLeader: nil,
@@ -93,7 +100,7 @@ import Testing
         var fixture = try Fixture(settings: settings, supporting: .newest)
         try fixture.elect(n1)
         try fixture.beat(n1, times: 4)
-        fixture.supportedLevels[2] = .v1
+        fixture.supportedLevels[2] = .floor
         try fixture.lose(n3, underLeader: n1)
         fixture.step(n1, .replacementWanted(n3))
         #expect(fixture.notices.contains(.replacement(of: n3, .refused(.isTooOld(for: .newest)))))
@@ -112,10 +119,10 @@ import Testing
         var fixture = try Fixture(supporting: .newest)
         try fixture.elect(n1)
         try fixture.beat(n1, times: 2)
-        #expect(fixture[n2].level == .newest && fixture.ledgers[1].settings.isEmpty, "chosen, and nothing written since")
+        #expect(fixture[n2].level == .newest && fixture.ledgers[1].settings.count == 1, "chosen, and nothing written since")
         fixture.propose(["a"], at: n1)
         try fixture.settle()
-        #expect(fixture.ledgers[1].settings.map(\.settings.level) == [.newest])
+        #expect(fixture.ledgers[1].settings.map(\.settings.level) == [.floor, .newest])
     }
 
     /// The table may have applied more than the ledger's chosen index says. The next process then records the settings that were chosen in
@@ -126,7 +133,7 @@ import Testing
         try fixture.beat(n1, times: 2)
         let chosen = fixture[n2].chosenUpTo
         let ledger = fixture.ledgers[1]
-        #expect(ledger.chosenUpTo < chosen && ledger.settings.isEmpty, "the index lags")
+        #expect(ledger.chosenUpTo < chosen && ledger.settings.count == 1, "the index lags")
         let known = ChosenSettings(slot: chosen, settings: ReplicatedSettings(level: .newest, alpha: fixture.settings.alpha))
         let state = ledger.state(node: n2, appliedUpTo: chosen)
         var group = Group(

@@ -87,12 +87,6 @@ import Testing
         #expect(try markedNodes(origins: [n2, n3], &fixture) == [n2])
     }
 
-    @Test func belowLevelFourThereAreNeitherMarksNorReadLeases() throws {
-        var fixture = try Fixture.steady(level: .v3)
-        #expect(try markedNodes(origins: [n2, n3], &fixture).isEmpty)
-        #expect(fixture.readers == [n1] && fixture[n1].holders.isEmpty)
-    }
-
     @Test func nothingIsMarkedWhileMembersChange() throws {
         var fixture = try Fixture.steady(reads: .lease)
         fixture.step(n1, .membersWanted([n1, n2]))

@@ -69,20 +69,20 @@ private let all: Set<NodeID> = [n1, n2, n3]
         try introduce(&fixture)
         putBack(copy, at: n1, &fixture)
         try introduce(&fixture)
-        #expect(fixture[n1].stage == .notMember && fixture[n1].level == .v1)
+        #expect(fixture[n1].stage == .notMember && fixture[n1].level == .floor)
         #expect(fixture[n1].status.level == .newest)
     }
 
     @Test func formerMembersSupportedLevelIsForgotten() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
-        fixture.supportedLevels = [.newest, .newest, .v1]
+        fixture.supportedLevels = [.newest, .newest, .floor]
         for node in fixture.members { fixture.restart(node) }
         try introduce(&fixture)
         putBack(copy, at: n1, &fixture)
         try introduce(&fixture)
         var group = fixture[n1]
-        #expect(group.status.level == .v1)
+        #expect(group.status.level == .floor)
         let member = Configuration.Member(node: n2, incarnation: fixture.identity(n2).incarnation)
         let message = Introduction(stage: .bootstrapped, members: [member], supportedLevel: .newest, wantsAnswer: false)
         let envelope = Envelope(from: fixture.identity(n2), to: fixture.identity(n1), configuration: 2, message: .introduction(message))
@@ -226,26 +226,5 @@ private let all: Set<NodeID> = [n1, n2, n3]
         try fixture.beat(n2, times: 3)
         #expect(fixture[n2].leads == ballot)
         #expect(fixture[n2].chosenUpTo == fixture[n2].lastSlot)
-    }
-
-    /// Release 0.1.0 only counts its boots. But it reports the boots of its peers as every release does.
-    @Test func upgradedNodesAndReleasedOnesTakeEachOther() throws {
-        var fixture = try makeBench(drawing: [])
-        try fixture.elect(n1)
-        for node in [n1, n2] {
-            fixture.drawing.insert(node)
-            fixture.restart(node)
-            try introduce(&fixture)
-            try fixture.elect(n3)
-            #expect(fixture[n3].leads != nil)
-            try fixture.elect(node)
-        }
-        #expect(evidence(fixture).isEmpty)
-        let copy = fixture.ledgers[0]
-        fixture.restart(n1)
-        try introduce(&fixture)
-        putBack(copy, at: n1, &fixture)
-        try fixture.elect(n3)
-        #expect(fixture[n1].stage == .notMember, "a released peer remembers the start, as long as it runs")
     }
 }

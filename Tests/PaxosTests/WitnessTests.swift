@@ -3,11 +3,11 @@ import Testing
 
 /// Tests members that vote and keep the log, and have no rows.
 @Suite struct WitnessTests {
-    private func bootstrap(witnesses: [NodeID], level: FeatureLevel = .newest, quiesces: Bool = false) throws -> Fixture {
+    private func bootstrap(witnesses: [NodeID], quiesces: Bool = false) throws -> Fixture {
         var settings = Settings()
         settings.alpha = 16
         settings.retainedEntriesMax = 0
-        var fixture = try Fixture(settings: settings, supporting: level, isBootstrapped: false, quiesces: quiesces)
+        var fixture = try Fixture(settings: settings, supporting: .newest, isBootstrapped: false, quiesces: quiesces)
         for node in witnesses { fixture.wipe(node, incarnation: Incarnation(random: 1, isWitness: true).rawValue) }
         try fixture.live(40)
         return fixture
@@ -119,8 +119,8 @@ import Testing
         #expect(fixture.step(leader, .replacementWanted(other)).notices == [.replacement(of: other, .refused(.tooManyWitnesses))])
     }
 
-    /// Releases before 0.4.0 store no initial level, and the level rises only while all members answer.
-    @Test func groupStillAtLevelOneCanReplaceItsWitness() throws {
+    /// Releases before 0.4.0 store no initial level.
+    @Test func groupThatBeganAtLevelOneCanReplaceItsWitness() throws {
         var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
         let genesis = fixture.genesis.dropLast() + [Configuration.Member(node: n3, incarnation: Incarnation(random: 1, isWitness: true))]
         let first = ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: Array(genesis)))
@@ -133,13 +133,8 @@ import Testing
         fixture.wipe(n3, incarnation: newcomer.rawValue)
         try fixture.live(60)
         let leader = try #require(fixture.leaderOfAll())
-        try #require(fixture[leader].level == .v1)
+        try #require(fixture[leader].level == .floor)
         #expect(fixture.step(leader, .replacementWanted(n3)).notices.contains(.replacement(of: n3, .proposed(newcomer))))
-    }
-
-    @Test func aWitnessDoesNotBootstrapWithAnOlderRelease() throws {
-        let fixture = try bootstrap(witnesses: [n3], level: .v1)
-        #expect(fixture.groups.allSatisfy { !$0.isBootstrapped })
     }
 
     @Test func groupWithAWitnessBecomesQuiescent() throws {

@@ -11,7 +11,6 @@ import Testing
 /// test says so.
 @Suite struct ArrivingShardTests {
     private final class Shard: StandInShard {
-        let featureLevel: UInt16 = 0
         let id: ShardID
         var table = ShardTable()
         /// This node's own replica, if it lags behind `table`.
@@ -82,7 +81,8 @@ import Testing
         router = Router(
             cluster: try Self.cluster([("low", "*", nil)]), shards: [low], nodeDescriber: Describer(), random: { 3 },
             clock: RouterClock(
-                wallMilliseconds: { 0 }, now: { [world] in world.now }, runAfter: { [world] _, body in world.timers.append(body) }))
+                wallMilliseconds: { 0 }, now: { [world] in world.now }, runAfter: { [world] _, body in world.timers.append(body) }),
+            crossShardPort: NoCrossShardRuns())
     }
 
     private func takeUpMap(highFrom source: String = "middle") throws {
@@ -305,11 +305,6 @@ import Testing
         try run()
         #expect(world.replies == [.outcome(.failed(.keysElsewhere))])
         let finish = try handOver(from: "a", to: "b", low, Shard("other"))
-        let flush = Transaction(conditions: [], commands: [.query(.get(key: bytes("x"))), .mutation(.write(Flush()))])
-        // The flush affects all shards, and this router has no coordinator.
-        let text =
-            "the transaction has a command for all keys: an atomic command can use several shards once every node runs decree 0.3.0 or newer"
-        #expect(try reply(to: .command(.mutation(.transaction(flush)))) == .failed(.keysSpanShards(text)))
         try finish()
         #expect(try get("x") == found("old"))
         #expect(high.table.table.appliedUpTo == 1, "it has only its session")

@@ -9,9 +9,6 @@ import Testing
 @Suite struct CrossShardCommandTests {
     /// Simulates both shards. The first prepare is queued for 20 s, and all prepares are refused for a while after that.
     private final class Shards: StandInShard, CrossShardPort, NodeDescriber {
-        var featureLevel = FeatureLevel.newest.rawValue
-        var refusedCount = 0
-        var isAskedForRows = false
         var now = Instant.zero
         var refusesUntil = Instant.zero
         var heldReads: [(ServiceReply) -> Void]?
@@ -24,11 +21,6 @@ import Testing
             if case .mutation(.twoPhase(.prepare)) = command {
                 now = max(now, .zero + .milliseconds(20_000))
                 reply = now < refusesUntil ? .failed(.busy("barred")) : .outcome(.transaction([.integer(7), .integer(1)]))
-            }
-            if case .query(.part(let read)) = command, read.wantsRows { isAskedForRows = true }
-            if command.neededLevel > featureLevel {
-                refusedCount += 1
-                reply = .failed(.featureLevelNotReached(.v4))
             }
             pending.append((.zero, { completion(reply) }))
         }
@@ -55,19 +47,6 @@ import Testing
         #expect(reply == (milliseconds == 1_000 ? .outcome(.integer(2)) : .failed(.busy("barred"))))
     }
 
-    /// A replica of release 0.3.0 would stop at the prepare.
-    @Test(arguments: [false, true]) func shardBelowTheCommandsLevelIsAskedForRowsInstead(writes: Bool) throws {
-        let shards = Shards()
-        shards.featureLevel = 3
-        let commands = try ["a", "x"].map { key in
-            let words = writes ? ["XDELEX", key, "IDS", "1", "1"] : ["DIGEST", key]
-            return try Command(request: words.map { Array($0.utf8) })
-        }
-        let whole = Transaction(conditions: [], commands: commands)
-        _ = try reply(to: writes ? .mutation(.transaction(whole)) : .query(.transaction(whole)), from: shards)
-        #expect(shards.refusedCount > 0 && shards.isAskedForRows)
-    }
-
     /// A script without keys prefetches the lowest key. That key's shard does not answer, so the script begins without it.
     @Test func lateAnswerToAnAbandonedReadIsIgnored() throws {
         let shards = Shards()
@@ -90,12 +69,11 @@ import Testing
         let described = try [("low", "..m"), ("high", "m..")].map {
             ShardDescription(id: ShardID(name: $0), name: $0, keys: try KeyRange(text: $1), preferredLeader: nil)
         }
-        let router = Router(
+        return Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: [shards, shards],
             nodeDescriber: shards, random: { 3 },
-            clock: RouterClock(wallMilliseconds: { 0 }, now: { shards.now }, runAfter: { shards.pending.append(($0, $1)) }))
-        router.enableCoordinator(with: shards)
-        return router
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { shards.now }, runAfter: { shards.pending.append(($0, $1)) }),
+            crossShardPort: shards)
     }
 
     private func reply(to command: Command, from shards: Shards) throws -> ServiceReply? {

@@ -9,7 +9,6 @@ import Testing
 @Suite struct FanOutWaitTests {
     /// Plays the leaders of both shards.
     private final class Shards: StandInShard, NodeDescriber {
-        let featureLevel = FeatureLevel.newest.rawValue
         var waits: [(ServiceReply) -> Void] = []
         var stopCount = 0
         var timers: [() -> Void] = []
@@ -35,7 +34,8 @@ import Testing
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: [shards, shards],
             nodeDescriber: shards, random: { 3 },
-            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { shards.timers.append($1) }))
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { shards.timers.append($1) }),
+            crossShardPort: NoCrossShardRuns())
         var replies: [ServiceReply] = []
         let wait = AwaitElements(keys: ["a", "x"].map { Array($0.utf8) }, arrival: 1, hasWaited: hasWaited)
         router.execute(.command(.query(.read(wait)))) { replies.append($0) }

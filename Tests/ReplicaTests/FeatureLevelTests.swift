@@ -10,23 +10,21 @@ import Testing
 
 @Suite struct FeatureLevelTests {
     private let key = [UInt8]("a".utf8)
-    private let text = "this command can be used once every node runs decree 0.2.0 or newer: decree status says which do not"
+    private let levelEightCommand = Command.mutation(.transfer(.prepare(attempt: 1, .all, keepsSizes: true)))
 
-    @Test func aNewCommandIsRefusedUntilEveryNodeKnowsIt() throws {
-        let shard = try LoneShard(supportedLevel: .v1)
-        shard.run()
+    /// Only the command that needs the higher level is refused, and not the one after it.
+    @Test func newCommandIsRefusedUntilEveryNodeKnowsIt() throws {
+        let shard = try LoneShard(supportedLevel: .floor)
         var replies: [ServiceReply] = []
-        shard.server.execute(.query(.request("GETRANGE ? 0 -1", [key])), isLocal: false) { replies.append($0) }
-        shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
-        #expect(replies == [.failed(.unavailable(text)), .failed(.unavailable(text))])
-        // The node's own table can answer. Older commands go to any leader.
-        shard.server.execute(.query(.request("GETRANGE ? 0 -1", [key])), isLocal: true) { replies.append($0) }
-        #expect(shard.ask(.write(Increment(key: key, by: 1))) == .outcome(.integer(1)))
-        #expect(replies.last == .outcome(.value(nil)))
+        shard.server.execute(levelEightCommand, isLocal: false) { replies.append($0) }
+        shard.server.execute(.mutation(.write(Increment(key: key, by: 1))), isLocal: false) { replies.append($0) }
+        shard.run()
+        let text = "this command can be used once every node runs decree 0.8.0 or newer: decree status says which do not"
+        #expect(replies == [.failed(.unavailable(text)), .outcome(.integer(1))])
     }
 
     /// A new group's first leader raises the level a moment after its election.
-    @Test func aNewCommandWaitsForTheFirstLeader() throws {
+    @Test func commandsWaitForTheFirstLeader() throws {
         let shard = try LoneShard()
         var replies: [ServiceReply] = []
         shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
@@ -37,21 +35,6 @@ import Testing
         #expect(replies == [.outcome(.integer(1)), .outcome(.integer(2))])
     }
 
-    /// Only the command that needs the higher level is refused, and not the one after it.
-    @Test func oldCommandQueuedBehindARefusedNewOneStillRuns() throws {
-        let shard = try LoneShard(supportedLevel: .v1)
-        var replies: [ServiceReply] = []
-        shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
-        shard.run(for: .milliseconds(900))
-        #expect(replies.isEmpty)
-        // The server has run no iteration since the wait for the group's level ended.
-        shard.now = shard.now + .milliseconds(1_000)
-        shard.server.execute(.mutation(.write(Increment(key: key, by: 1))), isLocal: false) { replies.append($0) }
-        shard.run()
-        #expect(replies == [.failed(.unavailable(text)), .outcome(.integer(1))])
-    }
-
-    /// After a `featureLevelNotReached` refusal, a router would split `MGET` and answer `CROSSSHARD`.
     @Test func newGroupReachesTheNewestLevelDespiteLosingAMember() throws {
         let world = World(seed: 42, cluster: ClusterSettings(), preferredLeader: NodeID(rawValue: 1))
         for machine in world.machines {
@@ -85,7 +68,7 @@ import Testing
         #expect(replies == Array(repeating: .failed(.replicaRemoved), count: 2))
     }
 
-    @Test func newCommandTimesOutWithoutALeader() throws {
+    @Test func commandTimesOutWithoutALeader() throws {
         let shard = try LoneShard(nodes: 3)
         shard.run()
         var replies: [ServiceReply] = []

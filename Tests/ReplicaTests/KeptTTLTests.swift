@@ -8,8 +8,8 @@ import Testing
 
 /// Tests `SET … KEEPTTL` on a key that is not a string.
 @Suite struct KeptTTLTests {
-    private func expiry(after mutation: Mutation, at level: FeatureLevel) throws -> Outcome? {
-        let shard = try LoneShard(supportedLevel: level)
+    private func expiry(after mutation: Mutation) throws -> Outcome? {
+        let shard = try LoneShard()
         shard.run()
         _ = shard.ask(.request("SADD key member"))
         _ = shard.ask(.request("PEXPIREAT key 4200000000000"))
@@ -20,21 +20,17 @@ import Testing
 
     @Test(arguments: ["SET key value KEEPTTL", "SET key value XX KEEPTTL", "MSETEX 1 key value KEEPTTL"])
     func keepTTLPreservesTheTTLOfAReplacedCollection(request: String) throws {
-        let kept = try #require(try expiry(after: .request("SADD key other"), at: .v3))
-        #expect(try expiry(after: .request("SET key value"), at: .v3) != kept)
-        #expect(try expiry(after: .request(request), at: .v3) == kept)
+        let kept = try #require(try expiry(after: .request("SADD key other")))
+        #expect(try expiry(after: .request("SET key value")) != kept)
+        #expect(try expiry(after: .request(request)) == kept)
         let transaction = Transaction(conditions: [], commands: [.mutation(.request(request))])
-        #expect(try expiry(after: .transaction(transaction), at: .v3) == kept)
+        #expect(try expiry(after: .transaction(transaction)) == kept)
     }
 
-    @Test func keepTTLDropsACollectionsTTLBelowLevelThree() throws {
-        let lost = try #require(try expiry(after: .request("SET key value"), at: .v2))
-        #expect(try expiry(after: .request("SET key value KEEPTTL"), at: .v2) == lost)
-    }
-
-    @Test func correctedKeepTTLWriteNeedsLevelThree() {
-        let write = Corrections.applied(to: SetString(key: [1], timeToLive: .unchanged).erased, atLevel: 3).operation
-        let bytes = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .write(write)).bytes
-        #expect(SessionCommand.isReadable(bytes, atLevel: 3) && !SessionCommand.isReadable(bytes, atLevel: 2))
+    /// Logs of release 0.2.0 have the uncorrected write.
+    @Test func oldEntryStillDropsTheTTL() throws {
+        var table = ShardTable()
+        for request in ["SADD key member", "PEXPIREAT key 4200000000000", "SET key value KEEPTTL"] { try table.run(.request(request)) }
+        #expect(try table.table.answer(.request("PEXPIRETIME key")) == table.table.answer(.request("PTTL key")))
     }
 }

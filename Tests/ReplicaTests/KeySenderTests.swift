@@ -29,9 +29,8 @@ struct KeySenderTests {
         #expect(try move.target.elements(of: Self.key) == elements)
     }
 
-    @Test(arguments: [FeatureLevel.v3, .v4]) func elementOrderIsSentOnlyToReceiversThatSupportIt(level: FeatureLevel) throws {
+    @Test func elementOrderMovesWithTheKey() throws {
         let move = try Move()
-        move.receiverLevel = level
         move.source.rules = .fourth
         try move.source.run(.request("HSET m z 1 a 2"))
         let order = try #require(try move.source.table.rows.collection(of: Self.key)?.order)
@@ -39,7 +38,7 @@ struct KeySenderTests {
         move.sender.start()
         #expect(move.run { move.sender.replicatedStage == .finished })
         #expect(try move.target.elements(of: Self.key) == elements)
-        #expect(try move.target.table.rows.collection(of: Self.key)?.order == (level == .v4 ? order : nil))
+        #expect(try move.target.table.rows.collection(of: Self.key)?.order == order)
     }
 
     @Test(arguments: [false, true]) func theSourceCountsOnlyItsOwnKeysWhileItDeletesTheMovedOnes(changesLeader: Bool) throws {

@@ -4,11 +4,11 @@ import Testing
 
 /// The map gives all keys to a shard that began with a part of them.
 @Suite struct MergeTargetTests {
-    @Test(arguments: [FeatureLevel.v2, .v3]) func scriptsSeeTheMergedKeyRangeOnceTheLogRecordsARange(level: FeatureLevel) throws {
+    @Test func scriptsSeeTheMergedKeyRangeOnceTheLogRecordsARange() throws {
         let (first, all) = (try KeyRange(text: "m.."), try KeyRange(text: "*"))
-        let shard = try LoneShard(supportedLevel: level, firstRange: first)
+        let shard = try LoneShard(firstRange: first)
         #expect(shard.keysOfScripts == [first])
         shard.run()
-        #expect(shard.keysOfScripts == [level == .v3 ? all : first])
+        #expect(shard.keysOfScripts == [all])
     }
 }

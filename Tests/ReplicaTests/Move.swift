@@ -16,7 +16,7 @@ final class Move: TimingPort {
     var deleted: ReferenceTable?
     private(set) var sender: KeySender!
     private var pending: [() -> Void] = []
-    var receiverLevel = FeatureLevel.v4
+    var receiverLevel = FeatureLevel.floor
     /// Changes the source's answers, as damage would.
     var distort: (Query, Outcome) -> Outcome = { $1 }
     private(set) var checked: [MissingRows] = []

@@ -10,7 +10,6 @@ import Testing
 /// Four shards own the keys that begin with a, b, c and d. The test decides when they answer.
 private final class FourShards: CrossShardPort, NodeDescriber {
     private final class Shard: StandInShard {
-        let featureLevel = FeatureLevel.newest.rawValue
         var pending: [(command: Command, completion: (ServiceReply) -> Void)] = []
 
         func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
@@ -39,8 +38,7 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: shards,
             nodeDescriber: self, random: { 3 },
-            clock: RouterClock(wallMilliseconds: { 0 }, now: { [unowned self] in now }, runAfter: { _, _ in }))
-        router?.enableCoordinator(with: self)
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { [unowned self] in now }, runAfter: { _, _ in }), crossShardPort: self)
         var commands: [PipelinedCommand] = []
         for (index, line) in pipeline.split(separator: ";").enumerated() {
             let command = try Command(request: line.split(separator: " ").map { Array($0.utf8) })

@@ -188,15 +188,6 @@ private final class Leader {
         #expect(leader.read(script("costly", "first")) == "2")
     }
 
-    @Test func anOlderLeaderGetsNoScriptAsAQuery() throws {
-        let shard = try LoneShard(supportedLevel: .v5)
-        shard.tableThreadEngine = Scripts()
-        shard.run()
-        var reply: ServiceReply?
-        shard.server.execute(.query(.script(ScriptRead(script("read", "k")))), isLocal: false) { reply = $0 }
-        #expect(reply == .outcome(ScriptRead.needsEntry))
-    }
-
     @Test func aScriptThatReadsWaitsForTheWritesOfItsPipeline() throws {
         let leader = try Leader()
         leader.shard.heldCommits = []

@@ -13,8 +13,8 @@ import Testing
     }
 
     /// Three entries have been pending for a minute.
-    private func shard(at level: FeatureLevel) throws -> LoneShard {
-        let shard = try LoneShard(supportedLevel: level)
+    private func shard() throws -> LoneShard {
+        let shard = try LoneShard()
         shard.run()
         for number in 1...3 { _ = shard.ask(.request("XADD stream \(number)-0 a b")) }
         _ = shard.ask(.request("XGROUP CREATE stream group 0 ENTRIESREAD 0"))
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test func eachEntryThatIsReturnedCountsAsDelivered() throws {
-        let shard = try shard(at: .v3)
+        let shard = try shard()
         _ = shard.ask(read(count: 2))
         #expect(pending(shard) == ["2 fresh", "2 fresh", "1 idle"])
         _ = shard.ask(.transaction(Transaction(conditions: [], commands: [.mutation(read(count: 1))])))
@@ -47,28 +47,23 @@ import Testing
     }
 
     @Test func aDeletedEntryIsNotDelivered() throws {
-        let shard = try shard(at: .v3)
+        let shard = try shard()
         _ = shard.ask(.request("XDEL stream 2-0"))
         _ = shard.ask(read())
         #expect(pending(shard) == ["2 fresh", "1 idle", "2 fresh"])
     }
 
-    @Test(arguments: [FeatureLevel.v2, .v3]) func pendingReadCreatesTheConsumerFromLevelThree(level: FeatureLevel) throws {
-        let shard = try shard(at: level)
+    @Test func pendingReadCreatesTheConsumer() throws {
+        let shard = try shard()
         _ = shard.ask(read(as: "bob"))
-        #expect(rows(shard, "XINFO CONSUMERS stream group").count == (level == .v3 ? 2 : 1))
+        #expect(rows(shard, "XINFO CONSUMERS stream group").count == 2)
     }
 
-    @Test func pendingReadBelowLevelThreeRepliesTheSameButChangesNothing() throws {
-        let (old, new) = (try shard(at: .v2), try shard(at: .v3))
-        #expect(old.ask(read()) == new.ask(read()))
-        #expect(pending(old) == ["1 idle", "1 idle", "1 idle"])
-    }
-
-    @Test func redeliveryNeedsLevelThreeEvenInATransaction() throws {
-        let write = try #require(Command.mutation(read()).operation as? any WriteOperation)
-        let again = Mutation.write(Corrections.applied(to: write.erased, atLevel: 3))
-        #expect(again.neededLevel == 3 && read().neededLevel == 2)
-        #expect(Mutation.transaction(Transaction(conditions: [], commands: [.mutation(again)])).neededLevel == 3)
+    /// Logs of release 0.2.0 have the uncorrected read.
+    @Test func oldEntryStillCreatesNoConsumer() throws {
+        var table = ShardTable()
+        for request in ["XADD stream 1-0 a b", "XGROUP CREATE stream group 0"] { try table.run(.request(request)) }
+        try table.run(read())
+        #expect(try table.table.answer(.request("XINFO CONSUMERS stream group")) == .items([]))
     }
 }

@@ -11,7 +11,6 @@ import Testing
 /// A router over shards with prepared answers. The shards record the requests that they get.
 @Suite struct RouterTests {
     private final class Shard: StandInShard {
-        let featureLevel: UInt16 = 0
         var asked: [Command] = []
         var answeredAt = Instant.zero
         var answer: (Command) -> ServiceReply = { _ in .outcome(.done) }
@@ -75,7 +74,9 @@ import Testing
         }
         let cluster = ClusterDescription(name: "demo", nodes: [Self.node], shards: shards, settings: ClusterSettings())
         let clock = RouterClock(wallMilliseconds: { 0 }, now: { [first] in first.answeredAt }, runAfter: { $1() })
-        router = Router(cluster: cluster, shards: [first, second], nodeDescriber: Describer(), random: { 3 }, clock: clock)
+        router = Router(
+            cluster: cluster, shards: [first, second], nodeDescriber: Describer(), random: { 3 }, clock: clock,
+            crossShardPort: NoCrossShardRuns())
     }
 
     private func reply(to request: ServiceRequest) -> ServiceReply? {
@@ -107,7 +108,8 @@ import Testing
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [Self.node], shards: shards, settings: ClusterSettings()),
             shards: [first, second], nodeDescriber: Describer(), random: { 3 },
-            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { $1() }))
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { $1() }),
+            crossShardPort: NoCrossShardRuns())
         let sort = try Command(request: ["SORT", "a", "GET", "a*"].map(bytes))
         #expect(router.shardPlacement(of: sort.keys.all) == .severalShards)
         router.execute(.command(sort)) { _ in }
@@ -121,34 +123,23 @@ import Testing
         #expect(first.asked == [command])
     }
 
-    @Test func valuesOfTwoShardsComeBackInTheOrderAsked() {
+    @Test func localValuesOfTwoShardsComeBackInTheOrderAsked() {
         let answer: (Command) -> ServiceReply = { command in
             guard let keys = (command.operation as? GetStrings)?.keys else { return .outcome(.done) }
             return .outcome(.values(keys))
         }
         (first.answer, second.answer) = (answer, answer)
         let keys = ["b1", "a1", "b2", "a1", "b1"].map(bytes)
-        #expect(reply(to: .command(.query(.read(GetStrings(keys: keys))))) == .outcome(.values(keys)))
+        #expect(reply(to: .localReplicaQuery(.read(GetStrings(keys: keys)))) == .outcome(.values(keys)))
         #expect(first.asked == [.query(.read(GetStrings(keys: [bytes("a1"), bytes("a1")])))])
         #expect(second.asked == [.query(.read(GetStrings(keys: [bytes("b1"), bytes("b2"), bytes("b1")])))])
     }
 
-    @Test func deletedKeysOfTwoShardsAreAddedUp() {
+    @Test func localCountsOfTwoShardsAreAddedUp() {
         first.answer = { _ in .outcome(.integer(1)) }
         second.answer = { _ in .outcome(.integer(2)) }
         let keys = ["a1", "b1", "b2"].map(bytes)
-        #expect(reply(to: .command(.mutation(.write(DeleteKeys(keys: keys))))) == .outcome(.integer(3)))
         #expect(reply(to: .localReplicaQuery(.read(CountExisting(keys: keys)))) == .outcome(.integer(3)))
-    }
-
-    @Test func partlyFailedDeleteIsIndeterminate() {
-        let command = ServiceRequest.command(.mutation(.write(DeleteKeys(keys: ["a1", "b1"].map(bytes)))))
-        first.answer = { _ in .outcome(.integer(1)) }
-        second.answer = { _ in .failed(.unavailable("no leader")) }
-        guard case .failed(let failure) = reply(to: command) else { return #expect(Bool(false), "failed") }
-        #expect(!failure.isDefinitelyNotApplied)
-        first.answer = { _ in .failed(.unavailable("no leader")) }
-        #expect(reply(to: command) == .failed(.unavailable("no leader")))
     }
 
     @Test func partlyFailedReadIsADefiniteFailure() {
@@ -159,24 +150,6 @@ import Testing
         guard case .failed(.unavailable) = reply(to: .localReplicaQuery(.read(GetStrings(keys: ["a1", "b1"].map(bytes))))) else {
             return #expect(Bool(false), "an answer that does not fit is no answer")
         }
-    }
-
-    @Test func withoutACoordinatorAnAtomicCommandStaysWithinOneShard() {
-        let pairs = ["a1", "b1"].map { SetStrings.Pair(key: bytes($0), value: []) }
-        let text =
-            "'a1' is in shard1 and 'b1' is in shard2: an atomic command can use several shards once every node runs decree 0.3.0 or newer"
-        #expect(reply(to: .command(.mutation(.write(SetStrings(pairs: pairs))))) == .failed(.keysSpanShards(text)))
-        #expect(first.asked.isEmpty && second.asked.isEmpty)
-        #expect(reply(to: .command(.mutation(.write(SetStrings(pairs: [pairs[0]]))))) == .outcome(.done))
-        let (one, other) = (bytes("a1"), bytes("b1"))
-        let commands: [Command] = [
-            .mutation(.write(SetStrings(pairs: pairs, onlyIfAbsent: true))),
-            .mutation(.write(CopyKey(key: one, destination: other, replaces: true))),
-            .mutation(.write(RenameKey(key: one, destination: other, replaces: true))),
-            .mutation(.request("BITOP OR a1 a1 b1")),
-            .query(.request("LCS a1 b1 LEN")),
-        ]
-        for command in commands { #expect(reply(to: .command(command)) == .failed(.keysSpanShards(text)), "\(command)") }
     }
 
     @Test func scanPageContinuesInTheNextShard() {
@@ -284,7 +257,8 @@ import Testing
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [Self.node], shards: descriptions, settings: ClusterSettings()),
             shards: shards, nodeDescriber: Describer(), random: { 3 },
-            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { $1() }))
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { $1() }),
+            crossShardPort: NoCrossShardRuns())
         var reply: ServiceReply?
         router.execute(.randomKey(isLocal: false)) { reply = $0 }
         #expect(reply == .outcome(.value([7])))

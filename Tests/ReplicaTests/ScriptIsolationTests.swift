@@ -137,14 +137,14 @@ private final class Leader: ProcedurePort {
 
     private func row(_ text: String) -> FoundRow { FoundRow(content: .string(bytes(text)), expiresAt: nil) }
 
-    @Test(arguments: [FeatureLevel.v2, .v3, .v4]) func writesToARunningScriptsKeysWaitForIt(level: FeatureLevel) throws {
-        let leader = try Leader(supportedLevel: level)
+    @Test func writesToARunningScriptsKeysWaitForIt() throws {
+        let leader = try Leader()
         leader.send("first", set("k", "1"))
         leader.sendScript("script", key: "k")
         leader.find("k")
         leader.send("other", set("other", "1"))
         leader.send("second", .write(Append(key: bytes("k"), value: bytes("3"))))
-        #expect(leader.answered == (level == .v2 ? ["first"] : ["first", "other"]))
+        #expect(leader.answered == ["first", "other"])
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("1")), "reads go on")
         #expect(leader.shard.server.waitingCommands.map(\.reason).starts(with: [.ownScriptIsRunning, .scriptUsingSameKeys]))
         leader.finish(set("k", "2"))
@@ -741,9 +741,8 @@ private final class Leader: ProcedurePort {
         run.completion(nil)
     }
 
-    @Test(arguments: [(FeatureLevel.v2, false), (FeatureLevel.v3, true)])
-    func watchSeesThatAnAbsentKeyWasSetAndDeleted(level: FeatureLevel, isSeen: Bool) throws {
-        let leader = try Leader(supportedLevel: level)
+    @Test func watchSeesThatAnAbsentKeyWasSetAndDeleted() throws {
+        let leader = try Leader()
         var version: Int64?
         if case .integers(let versions)? = leader.ask(.query(.modifiedSlots(keys: [bytes("k")]))) { version = versions[0] }
         let watched = WatchedKey(key: bytes("k"), modifiedSlot: UInt64(try #require(version)))
@@ -752,6 +751,6 @@ private final class Leader: ProcedurePort {
         #expect(leader.ask(exec) == .transaction([.integer(0)]))
         leader.send("set", set("k", "5"))
         leader.send("delete", .write(DeleteKeys(keys: [bytes("k")])))
-        #expect((leader.ask(exec) == .transaction(nil)) == isSeen)
+        #expect(leader.ask(exec) == .transaction(nil))
     }
 }

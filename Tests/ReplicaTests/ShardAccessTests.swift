@@ -21,7 +21,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
     private var isIterationRequested = false
     private var randomCount: UInt64 = 0
 
-    init() throws {
+    init(knowsLevel: Bool = true) throws {
         let description = ShardDescription(
             id: ShardID(name: "s"), name: "s", keys: try KeyRange(text: "*"), preferredLeader: nil, nodes: [n2, n3])
         let nodes = (1...4).map { NodeID(rawValue: $0) }
@@ -30,6 +30,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
             network: self,
             timing: self)
         shard.onKeysChanged = { [unowned self] in changes.append($0) }
+        if knowsLevel { shard.received(.level(FeatureLevel.floor.rawValue), from: n2) }
     }
 
     var wallClockStamp: Stamp { .zero }
@@ -63,8 +64,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
     /// The replies to the reads of one connection, in the order of the reads.
     private(set) var numbers: [Int64?] = []
 
-    func read(count: Int, at level: FeatureLevel = .v4) -> [UInt64] {
-        shard.received(.level(level.rawValue), from: n2)
+    func read(count: Int) -> [UInt64] {
         numbers = Array(repeating: nil, count: count)
         for index in 0..<count {
             shard.execute(.query(.request("LLEN k")), isLocal: false, connection: ConnectionID(rawValue: 1)) { [unowned self] in
@@ -87,32 +87,35 @@ private final class RemoteNode: NetworkPort, TimingPort {
 }
 
 @Suite struct ShardAccessTests {
-    @Test(arguments: [false, true]) func onlyALeaderOfThisReleaseIsAskedForTTLCounts(isNew: Bool) throws {
-        let node = try RemoteNode()
-        var replies: [ServiceReply] = []
-        node.shard.execute(.query(.keyCounts), isLocal: true) { replies.append($0) }
-        let queries: [Query] = isNew ? [.databaseSizes, .keyCounts] : [.databaseSizes]
-        for (index, expected) in queries.enumerated() {
-            guard case .query(let token, expected, _) = node.takeSent().first?.message else { throw Unexpected() }
-            if isNew { node.shard.received(.level(FeatureLevel.v4.rawValue), from: n2) }
-            node.answer(token, index, from: n2)
+    /// A new or restored group begins at level 1, and its leader raises that right after its election.
+    @Test func commandsWaitUntilTheLeaderHasReachedTheFloor() throws {
+        let node = try RemoteNode(knowsLevel: false)
+        node.shard.execute(.query(.request("LLEN k")), isLocal: false) { _ in }
+        for level in [1, Int(FeatureLevel.floor.rawValue)] {
+            node.run(for: .milliseconds(60))
+            let sent = node.takeSent()
+            guard sent.count == 1, case .query(let token, .featureLevel, _) = sent[0].message else { throw Unexpected() }
+            node.answer(token, level, from: n2)
         }
-        #expect(replies == [.outcome(.integer(isNew ? 1 : 0))] && node.takeSent().isEmpty)
+        guard case .query(_, let query, _) = node.takeSent().first?.message else { throw Unexpected() }
+        #expect(query == .request("LLEN k"))
     }
 
-    @Test(arguments: [false, true]) func aNewCommandAndItsConnectionWaitForTheLevel(isNew: Bool) throws {
+    /// A leader of the last release could not decode the command.
+    @Test(arguments: [FeatureLevel.v7, .v8]) func newCommandAndItsConnectionWaitForTheLevel(level: FeatureLevel) throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []
-        let queries: [Query] = [.request("DIGEST k"), .request("LLEN k"), .request("LLEN other")]
-        for (query, connection) in zip(queries, [1, 1, 2] as [UInt64]) {
-            node.shard.execute(.query(query), isLocal: false, connection: ConnectionID(rawValue: connection)) { replies.append($0) }
+        let queries: [Query] = [.request("LLEN k"), .request("LLEN other")]
+        let commands = [Command.mutation(.transfer(.prepare(attempt: 1, .all, keepsSizes: true)))] + queries.map(Command.query)
+        for (command, connection) in zip(commands, [1, 1, 2] as [UInt64]) {
+            node.shard.execute(command, isLocal: false, connection: ConnectionID(rawValue: connection)) { replies.append($0) }
         }
-        func sent() -> [Query] { node.takeSent().compactMap { if case .query(_, let query, _) = $0.message { query } else { nil } } }
+        func sent() -> [Query?] { node.takeSent().map { if case .query(_, let query, _) = $0.message { query } else { nil } } }
         guard case .query(let token, _, _) = node.sent.first?.message else { throw Unexpected() }
-        #expect(sent() == [.featureLevel, queries[2]])
-        node.shard.received(.answer(token: token, isNew ? .integer(4) : .integers([])), from: n2)
-        #expect(sent() == (isNew ? [queries[0], queries[1]] : [queries[1]]))
-        #expect(replies == (isNew ? [] : [.failed(.featureLevelNotReached(.v4))]))
+        #expect(sent() == [.featureLevel, queries[1]])
+        node.answer(token, Int(level.rawValue), from: n2)
+        #expect(sent().contains(nil) == (level == .v8))
+        #expect(replies == (level == .v8 ? [] : [.failed(.featureLevelNotReached(.v8))]))
     }
 
     @Test func leaderReportsItsFeatureLevel() throws {
@@ -185,12 +188,6 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.numbers == [2, 3, 3, 3] && node.sent.isEmpty)
     }
 
-    @Test func leaderAtLevelOneMayAnswerReadsInAnyOrder() throws {
-        let node = try RemoteNode()
-        for token in node.read(count: 2, at: .v1).reversed() { node.answer(token, 1, from: n2) }
-        #expect(node.numbers == [1, 1])
-    }
-
     @Test func formerLeadersLateAnswerInvalidatesLaterReadsInFlight() throws {
         let node = try RemoteNode()
         let first = node.read(count: 2)
@@ -215,7 +212,6 @@ private final class RemoteNode: NetworkPort, TimingPort {
 
     @Test func anExpiredSessionIsReplacedAlthoughTheLeaderChanges() throws {
         let node = try RemoteNode()
-        node.shard.received(.level(FeatureLevel.v4.rawValue), from: n2)
         node.shard.execute(.mutation(.write(DeleteKeys(keys: [[1]]))), isLocal: false) { _ in }
         guard case .propose(let session, 1, _, _) = node.takeSent().first?.message else { throw Unexpected() }
         node.shard.received(.outcome(session: session, sequence: 1, .done), from: n2)

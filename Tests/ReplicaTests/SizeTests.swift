@@ -124,24 +124,4 @@ import Testing
         #expect(shard.ask(set(long, [1])) == .outcome(.set(isApplied: true, previous: nil)))
         #expect(shard.ask(.write(GetAndDelete(key: long))) == .outcome(.value([1])))
     }
-
-    @Test func longestKeyInAnotherDatabaseIsRefusedBelowLevelThree() throws {
-        let long = try #require(Database(15)).stored(bytes(SessionCommand.keyBytesMax))
-        let shard = try LoneShard(supportedLevel: .v2)
-        let text = "this command can be used once every node runs decree 0.3.0 or newer: decree status says which do not"
-        #expect(shard.ask(set(long, [1])) == .failed(.unavailable(text)))
-    }
-
-    @Test func expiryEntriesStayReadableByOlderReplicas() throws {
-        var limits = ShardLimits()
-        limits.encodedCommandBytesMax = 100_000
-        let shard = try LoneShard(limits: limits, supportedLevel: .v2)
-        shard.run()
-        let keys = (1...3).map { bytes(SessionCommand.keyBytesMax + 6, $0) }
-        let earlier = shard.commands.count
-        shard.tell(.keyExpiryReported(KeyExpiryReport(newestAppliedEntryTime: 0, nextKeyExpiryTime: nil, expiredKeys: keys)))
-        let entries = shard.commands.dropFirst(earlier)
-        #expect(entries.allSatisfy { $0.count <= 100_000 && SessionCommand.isReadable($0, atLevel: 2) })
-        #expect(try entries.flatMap { Command.mutation(try SessionCommand(bytes: $0).mutation).keys.all }.filter { !$0.isEmpty } == keys)
-    }
 }

@@ -64,7 +64,7 @@ struct StorageLifeTests {
         shard.server.onEvent = { if case .problem(let problem) = $0 { problems.append(problem) } }
         for _ in 0..<3 {
             shard.hear(
-                .snapshotWanted(SnapshotRequest(atLeast: 1, slot: 0, offset: 0, supportedLevel: FeatureLevel.v1.rawValue)), from: 2)
+                .snapshotWanted(SnapshotRequest(atLeast: 1, slot: 0, offset: 0, supportedLevel: FeatureLevel.floor.rawValue)), from: 2)
         }
         #expect(shard.sent.count { $0.message == .snapshotUnavailable } == 3)
         #expect(problems == [.releaseTooOldForSnapshot(NodeID(rawValue: 2))], "said once")

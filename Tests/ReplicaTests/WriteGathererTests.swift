@@ -15,12 +15,12 @@ private final class Writer {
     private(set) var sent: [SessionCommand] = []
     private(set) var replies: [ServiceReply] = []
 
-    init(level: FeatureLevel = .v6) throws {
+    init() throws {
         clock = try LoneShard()
         clients = ShardClients(clock.server.settings, clock) { [unowned self] message, _ in
             if case .propose(_, _, _, let bytes) = message, let command = try? SessionCommand(bytes: bytes) { sent.append(command) }
         }
-        clients.raiseFeatureLevel(to: level)
+        clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(NodeID(rawValue: 2), isNotMember: false)
         clients.execute(.mutation(.request("INCR first")), of: .nodeInternal) { _ in }
         for _ in 1...2 { answer(.done) }
@@ -86,12 +86,6 @@ private final class Writer {
         let first = writer.sent
         writer.clients.updateLeader(NodeID(rawValue: 3), isNotMember: false)
         #expect(writer.sent == first + first)
-    }
-
-    @Test func aGroupWithAnOlderReplicaGetsNoSharedEntry() throws {
-        let writer = try Writer(level: .v5)
-        writer.send(["INCR a", "INCR b"])
-        #expect(writer.counts == [1, 1])
     }
 
     @Test func logTailCountsEachCommandOfASharedEntry() {

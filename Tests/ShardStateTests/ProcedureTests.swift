@@ -43,16 +43,14 @@ import Testing
         let sources = [Procedure.Source(hash: bytes("hash"), text: bytes("text"))]
         var procedure = Procedure(
             requests: [CopiedArguments(["EVALSHA_RO", "hash", "0"].map(bytes))], sources: sources, keys: [], position: position)
-        if position == .amongProcedures { procedure.notes = [.run, .calls] } else { procedure.tracker = 77 }
-        if position == nil { procedure = procedure.withSourcesInRequests }
-        #expect(procedure.requests[0].all.prefix(2) == (position == nil ? ["EVAL_RO", "text"] : ["EVALSHA_RO", "hash"]).map(bytes)[...])
+        if position == nil { procedure.sources = [] }
+        if position == .amongProcedures { procedure.notes = [.run, .calls] } else if position != nil { procedure.tracker = 77 }
         var short = procedure
         short.dropTexts()
         for sent in [procedure, short] {
             #expect(try Query(bytes: Query.script(ScriptRead(sent)).bytes) == .script(ScriptRead(sent)))
             let command = SessionCommand(session: .none, sequence: 1, answeredBelow: 1, mutation: .procedure(sent))
             #expect(try SessionCommand(bytes: command.bytes) == command)
-            #expect(SessionCommand.isReadable(command.bytes, atLevel: 2) == (position == nil))
         }
     }
 

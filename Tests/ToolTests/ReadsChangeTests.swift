@@ -7,8 +7,6 @@ import DecreeStatus
 import Testing
 
 @Suite struct ReadsChangeTests {
-    private struct Down: Error {}
-
     /// dc4 has no replica of a shard.
     private func file(_ reads: String? = nil, ofA: String? = nil) throws -> ParsedFile {
         let nodes = (1...4).map { "  dc\($0): { datacenter: D\($0), peer: \"h:1\($0)\", client: \"h:2\($0)\" }\n" }.joined()
@@ -23,16 +21,14 @@ import Testing
                 """)
     }
 
-    private func status(_ file: ParsedFile, level: UInt16 = 4, old: String? = nil, down: String? = nil) -> ClusterStatus {
+    private func status(_ file: ParsedFile) -> ClusterStatus {
         let answers = file.cluster.nodes.map { node in
             var document = StatusComposer(file.cluster).document(of: node) { _ in .init(report: nil) }
-            if node.name == old { (document.version, document.supportedFeatureLevel) = ("0.3.0", 3) }
             for index in document.shards.indices where node.name != "dc4" {
                 document.shards[index].role = node.name == "dc1" ? "leader" : "follower"
                 document.shards[index].voters = ["dc1", "dc2", "dc3"]
-                document.shards[index].featureLevel = level
             }
-            let result: Result<StatusDocument, Down> = node.name == down ? .failure(Down()) : .success(document)
+            let result: Result<StatusDocument, QueryError> = .success(document)
             return ClusterStatus.Answer(name: node.name, datacenter: node.datacenter, client: "h:1", result)
         }
         return ClusterStatus(cluster: "c", nodes: answers)
@@ -40,31 +36,15 @@ import Testing
 
     private func change(_ from: ParsedFile, _ to: ParsedFile) -> ReadsChange { ReadsChange(from: from.cluster, to: to.cluster) }
 
-    private func check(_ from: ParsedFile, _ to: ParsedFile, isFromNodeFile: Bool = false) -> ReleaseCheck {
-        ReleaseCheck(from: from.cluster, rows: from.rows, isFromNodeFile: isFromNodeFile, to: to)
-    }
-
     @Test(arguments: [
         ("c\n", "c\nreplace: automatic\n"), ("c\n", "c\nreplace: manual\n"), ("D4", "D4, drained: true"),
         ("c\n", "c\ncluster-mode: standalone\n"), ("D4", "D4, sentinel: h:26379"), ("D4", "D4, socket: /run/s"),
     ])
-    func newClusterFileFieldsRequireAllNodesToBeUpgraded(old: String, new: String) throws {
+    func fieldPassesThroughTheMapWithoutARestart(old: String, new: String) throws {
         let running = try file()
         let next = try ParsedFile(text: running.text.replacing(old, with: new))
         #expect(try next.rows.cluster(source: "the map").withSettings(of: running.cluster) == next.cluster)
         #expect(!running.cluster.needsRestart(for: next.cluster))
-        #expect(check(running, next).blocker(status(running)) == nil)
-        #expect(check(running, next).blocker(status(running, level: 3, old: "dc2"))?.contains("dc2 runs 0.3.0") == true)
-        #expect(check(running, next).blocker(status(running, level: 3, down: "dc2"))?.contains("dc2 does not answer") == true)
-    }
-
-    @Test(arguments: ["64Mi", "64mb", "64 MiB", "64mib", "64MiB", "67108864"]) func newSizeUnitIsRefusedWhilePossiblyOldNodeIsDown(
-        size: String
-    ) throws {
-        let running = try file()
-        let next = try ParsedFile(text: running.text + "\nlimits: { cache-bytes: \(size), snapshots: 2 }")
-        #expect((check(running, next).blocker(status(running, level: 3, down: "dc2")) == nil) == ["64MiB", "67108864"].contains(size))
-        #expect(check(next, next).blocker(status(next, down: "dc4")) == nil)
     }
 
     @Test func shardReadModeOverridesClusterAndMapHasNoReadLeases() throws {
@@ -91,24 +71,6 @@ import Testing
             ])
         #expect(try change(file(ofA: "everywhere"), file()).plan == ["a: the leader will answer reads, under its lease"])
         #expect(try change(file(), file("lease")).plan.isEmpty)
-    }
-
-    @Test func readsEverywhereIsRefusedWhileNodeRunsEarlierRelease() throws {
-        let mixed = status(try file(), old: "dc4")
-        #expect(
-            try check(file(), file("everywhere")).blocker(mixed)
-                == "reads: everywhere needs decree 0.4.0 on every node, and dc4 runs 0.3.0: upgrade it first")
-        #expect(try check(file(), file(ofA: "lease")).blocker(mixed)?.hasPrefix("reads: in the line of a needs") == true)
-        #expect(try check(file(), file("quorum")).blocker(mixed) == nil)
-    }
-
-    @Test func downNodesReleaseIsInferredFromItsGroupsFeatureLevel() throws {
-        let (off, on) = (try file(), try file("everywhere"))
-        #expect(check(off, on).blocker(status(off, down: "dc3")) == nil)
-        #expect(check(off, on).blocker(status(off, level: 3, down: "dc3"))?.contains("dc3 does not answer") == true)
-        #expect(check(off, on).blocker(status(off, down: "dc4")) != nil)
-        #expect(check(on, on, isFromNodeFile: true).blocker(status(on, down: "dc4")) != nil)
-        #expect(check(on, on).blocker(status(on, down: "dc4")) == nil)
     }
 
     @Test func statusShowsReadModeAndLeaseholders() throws {

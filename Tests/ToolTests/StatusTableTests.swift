@@ -8,13 +8,13 @@ import Testing
     private func status(of node: String, peer: String, role: String, applied: UInt64) -> String {
         """
         {
-          "version": "0.1.0", "cluster": "demo", "node": "\(node)", "datacenter": "D", "processID": 1, "uptimeSeconds": 1,
-          "clients": 0, "nodes": [],
+          "version": "0.7.0", "supportedFeatureLevel": 7, "cluster": "demo", "node": "\(node)", "datacenter": "D", "processID": 1,
+          "uptimeSeconds": 1, "clients": 0, "nodes": [],
           "shards": [{
             "name": "shard1", "keys": "a*", "role": "\(role)", "leader": "dc1", "promised": { "round": 7, "node": "dc1" },
             "chosenUpTo": \(applied), "appliedUpTo": \(applied), "lastSlot": \(applied), "incarnation": "0123456789abcdef",
             "boot": 1, "configuration": 1, "voters": ["dc1", "dc2", "dc3"], "waitingFor": ["dc3"], "holdsLease": false,
-            "isHandingOver": false, "followers": []
+            "isHandingOver": false, "featureLevel": 7, "followers": []
           }],
           "peers": [
             {
@@ -69,10 +69,10 @@ import Testing
             cluster.table() == """
                 cluster demo   Datacenter1    Datacenter2        Datacenter3
                                dc1 h:1        dc2 h:2            dc3 h:3
-                               decree 0.1.0   decree 0.1.0
+                               decree 0.7.0   decree 0.7.0
                 shard1         ★ leader       follower           down
                 keys: a*       ballot 7.dc1   ballot 7.dc1
-                level 1        applied 12     applied 9, lag 3
+                level 7        applied 12     applied 9, lag 3
 
                 peers          dc2 UDP        dc1 UDP
                                dc3 down       dc3 down
@@ -84,16 +84,27 @@ import Testing
     @Test func tableListsNodesNotYetUpgraded() throws {
         func answer(_ number: Int, isNew: Bool, level: Int) -> String {
             let status = status(of: "dc\(number)", peer: "dc2", role: "follower", applied: 1)
-            let upgraded = status.replacing(#""version": "0.1.0""#, with: #""version": "0.2.0", "supportedFeatureLevel": 2"#)
-                .replacing(#""boot": 1"#, with: #""boot": 1, "featureLevel": \#(level)"#)
+            let upgraded = status.replacing(#""0.7.0", "supportedFeatureLevel": 7"#, with: #""0.8.0", "supportedFeatureLevel": 8"#)
+                .replacing(#""featureLevel": 7"#, with: #""featureLevel": \#(level)"#)
             return self.answer(number, #""status": \#(isNew ? upgraded : status)"#)
         }
-        let half = try cluster([answer(1, isNew: true, level: 1), answer(2, isNew: false, level: 1)]).table()
-        #expect(half.contains("half upgraded: dc2 (0.1.0) still to come; what is new in 0.2.0 is used once every node has it\n"))
-        let whole = try cluster([answer(1, isNew: true, level: 1), answer(2, isNew: true, level: 1)]).table()
-        #expect(whole.contains("\nshards use all features of 0.2.0 once every node has answered their leaders\n"))
-        let raised = try cluster([answer(1, isNew: true, level: 2), answer(2, isNew: true, level: 2)]).table()
-        #expect(!raised.contains("features") && raised.contains("level 2 "))
+        let half = try cluster([answer(1, isNew: true, level: 7), answer(2, isNew: false, level: 7)]).table()
+        #expect(half.contains("half upgraded: dc2 (0.7.0) still to come; what is new in 0.8.0 is used once every node has it\n"))
+        let whole = try cluster([answer(1, isNew: true, level: 7), answer(2, isNew: true, level: 7)]).table()
+        #expect(whole.contains("\nshards use all features of 0.8.0 once every node has answered their leaders\n"))
+        let raised = try cluster([answer(1, isNew: true, level: 8), answer(2, isNew: true, level: 8)]).table()
+        #expect(!raised.contains("features") && raised.contains("level 8 "))
+    }
+
+    @Test func releaseBelowTheFloorIsNamedAsTheCauseOfADownLink() throws {
+        let old = status(of: "dc3", peer: "dc2", role: "follower", applied: 1)
+            .replacing(#""0.7.0", "supportedFeatureLevel": 7"#, with: #""0.6.0", "supportedFeatureLevel": 6"#)
+        let new = status(of: "dc1", peer: "dc2", role: "leader", applied: 1)
+        let cluster = try cluster([answer(1, #""status": \#(new)"#), answer(3, #""status": \#(old)"#)])
+        let refusal = try #require(cluster.releaseRefusal)
+        #expect(refusal.hasPrefix("dc3 runs decree 0.6.0, which is too old"))
+        #expect(cluster.table().contains("\n\(refusal)\n"))
+        #expect(ClusterDiagnosis(cluster).findings(downSince: nil).contains { $0.advice == "\(refusal)." })
     }
 
     @Test func aReplicaThatDoesNotVoteSaysWhy() throws {

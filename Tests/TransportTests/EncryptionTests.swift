@@ -65,6 +65,7 @@ private final class Certificates: Sendable {
         for (from, to) in [(first, second), (second, first)] {
             try await eventually("datagrams get through") { try await from.status(of: to.node).path == .udp }
             let before = to.inbox.envelopes.count
+            try await from.waitForHello(of: to.node)
             try await from.send(small, to: to.node)
             try await from.on { $0.send(.queryRefused(token: 1, .busy), to: to.node, shard: shard) }
             try await eventually("a datagram comes") { to.inbox.envelopes.count > before }

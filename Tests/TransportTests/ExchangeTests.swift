@@ -23,11 +23,13 @@ import Testing
 
     private func waitForPath(_ path: PeerStatus.Path, from node: RunningNode, to peer: NodeID) async throws {
         try await eventually("\(node.node) reaches \(peer) by \(path)") { try await node.status(of: peer).path == path }
+        if path != .down { try await node.waitForHello(of: peer) }
     }
 
     /// Waits until the stream is connected. Before that, a message may be lost together with a failed attempt to connect.
     private func waitForStream(from node: RunningNode, to peer: NodeID) async throws {
         try await eventually("\(node.node) is connected to \(peer)") { try await node.status(of: peer).isConnected }
+        try await node.waitForHello(of: peer)
     }
 
     @Test func smallMessagesGoByDatagramOnceTheyGetThrough() async throws {
@@ -49,20 +51,22 @@ import Testing
         }
     }
 
-    @Test func aQueryThatIsSentBeforeTheHelloStillNamesItsConnection() async throws {
+    @Test(arguments: [
+        ServiceMessage.query(token: 1, .count, connection: 7),
+        .snapshotWanted(SnapshotRequest(atLeast: 5, slot: 0, offset: 0, supportedLevel: FeatureLevel.newest.rawValue)),
+    ])
+    func requestSentAfterAReconnectKeepsItsNewerFields(request: ServiceMessage) async throws {
         let description = try await loopbackCluster()
         let group = MultiThreadedEventLoopGroup.singleton
         let leader = try await RunningNode(description, id(2), on: group.next())
         let follower = try await RunningNode(description, id(1), on: group.next())
         try await waitForStream(from: follower, to: id(2))
-        try await eventually("the hello comes") { try await follower.status(of: id(2)).version == WireVersion.newest }
-        let query = ServiceMessage.query(token: 1, .count, connection: 7)
         try await follower.on { transport in
             transport.codec.reconnects(to: id(2))
-            transport.send(query, to: id(2), shard: shard)
+            transport.send(request, to: id(2), shard: shard)
         }
-        try await eventually("the query comes") { !leader.inbox.services.isEmpty }
-        #expect(leader.inbox.services == [query])
+        try await eventually("the request comes") { !leader.inbox.services.isEmpty }
+        #expect(leader.inbox.services == [request])
         for node in [leader, follower] { try await node.stop() }
     }
 
@@ -96,7 +100,7 @@ import Testing
             )
             var datagram = ByteBuffer()
             let frame = peer.openFrame(to: id(1), in: &datagram)
-            datagram.writeSection(LinkMessage.echo(number: 0))
+            datagram.writeSection(LinkMessage.probe(number: 0, hello: peer.hello, padding: 0))
             datagram.writeSection(
                 Envelope(from: sender, to: receiver, configuration: 0, message: small), shard: shard, version: frame.version)
             peer.closeFrame(frame, in: &datagram)

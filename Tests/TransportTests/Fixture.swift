@@ -108,6 +108,11 @@ final class RunningNode: Sendable {
         try #require(try await on { $0.status() }.first { $0.node == peer })
     }
 
+    /// Waits for the peer's hello. Until then messages to it are held, and dropped after a second.
+    func waitForHello(of peer: NodeID) async throws {
+        try await eventually("\(node) has the hello of \(peer)") { try await on { $0.codec.knowsVersion(of: peer) } }
+    }
+
     var counters: TransportCounters { get async throws { try await on { $0.counters } } }
 
     private func identity(_ node: NodeID) -> ReplicaIdentity {

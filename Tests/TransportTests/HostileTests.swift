@@ -20,6 +20,7 @@ import Testing
         let first = try await RunningNode(description, id(1), on: group.next(), limits: limits)
         let second = try await RunningNode(description, id(2), on: group.next(), limits: limits)
         try await body(description, first, second)
+        try await second.waitForHello(of: id(1))
         try await second.on { $0.send(.queryRefused(token: 1, .busy), to: id(1), shard: shard) }
         try await eventually("the link still works") { first.inbox.services.count == 1 }
         try await eventually("datagrams still get through") { try await second.status(of: id(1)).path == .udp }
@@ -170,6 +171,8 @@ import Testing
         limits.backoffMax = .seconds(60)
         let description = try await loopbackCluster()
         let node = try await RunningNode(description, id(1), on: MultiThreadedEventLoopGroup.singleton.next(), limits: limits)
+        let hello = FrameCodec(cluster: description, node: id(2)).hello
+        try await node.on { try? $0.codec.heard(hello, from: id(2)) }
         let command = ServiceMessage.queryRefused(token: 1, .busy)
         try await eventually("the queue fills and drops") {
             try await node.on { transport in
@@ -258,15 +261,21 @@ import Testing
         try await group.shutdownGracefully()
     }
 
-    @Test func aMessageBeyondEveryLimitIsDropped() async throws {
+    @Test func limitsFitTheLargestEntry() {
+        let limits = TransportLimits()
+        #expect(limits.messageByteCountMax >= 64 << 20 + 1024)
+        #expect(limits.frameByteCountMax >= limits.messageByteCountMax + limits.frameByteCountTarget + 1024)
+    }
+
+    @Test func messageAboveTheLimitIsDropped() async throws {
         var limits = TransportLimits.quick
         limits.messageByteCountMax = 100_000
-        limits.longMessageByteCountMax = 100_000
         try await withPair(limits: limits) { _, first, second in
             let ballot = Ballot(round: 1, node: id(1))
             let entry = Entry(ballot: ballot, stamp: .zero, content: .command(Array(repeating: 7, count: 200_000)))
             let accept = Accept(ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [entry])
             try await eventually("the stream is there") { try await first.status(of: id(2)).isConnected }
+            try await first.waitForHello(of: id(2))
             try await first.send(.accept(accept), to: id(2))
             try await eventually("it is counted") { try await first.counters.oversizeDropped == 1 }
             // Uses the same stream, to check that nothing of the long message remains on it.

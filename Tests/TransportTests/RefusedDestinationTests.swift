@@ -24,6 +24,7 @@ import Testing
         let first = try await RunningNode(description, id(1), on: group.next())
         let second = try await RunningNode(description, id(2), on: group.next())
         try await eventually("datagrams get through") { try await first.status(of: id(2)).path == .udp }
+        try await first.waitForHello(of: id(2))
         let message = Message.handover(Handover(ballot: Ballot(round: 1, node: id(1))))
         for count in 1...5 {
             let refused = try await first.counters.sendErrors

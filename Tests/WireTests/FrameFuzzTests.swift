@@ -8,10 +8,10 @@ import Testing
     /// Changed sections get a valid checksum, or the decoders would never see them.
     @Test func fuzzFrames() throws {
         try Fuzzer.run(.frames, rounds: 4) { fuzzer in
-            let version = UInt8(fuzzer.number(Int(WireVersion.first)...Int(WireVersion.newest)))
-            let sender = FrameCodec(cluster: cluster(), node: one, newestVersion: version)
+            let sender = FrameCodec(cluster: cluster(), node: one)
             let receiver = FrameCodec(cluster: cluster(), node: two)
-            try sender.heard(receiver.hello, from: two)
+            if fuzzer.isTrue(oneIn: 2) { try sender.heard(receiver.hello, from: two) }
+            let version = sender.version(for: two)
             var maker = MessageMaker(seed: UInt64(fuzzer.number(0...1 << 40)), version: version)
             for section in maker.sections() {
                 let valid = Array(sender.frame(of: [section]).readableBytesView)

@@ -63,8 +63,8 @@ import Testing
         var frame = sender.frame(of: [.link(.greeting)])
         frame.setInteger(9 as UInt8, at: 4)
         let error = #expect(throws: WireError.self) { try receiver.frame(datagram: frame) }
-        #expect(error == .version(theirs: 9, newest: 5))
-        #expect(error?.description == "protocol version 9, where this node speaks versions 3 to 5")
+        #expect(error == .version(theirs: 9))
+        #expect(error?.description == "protocol version 9, where this node speaks versions 3 and 5")
     }
 
     @Test func reservedFlagsAreRefused() {

@@ -37,7 +37,7 @@ struct MessageMaker {
         self.version = version
     }
 
-    mutating func level() -> FeatureLevel { version > WireVersion.first ? FeatureLevel(rawValue: UInt16(count(9))) : .v1 }
+    mutating func level() -> FeatureLevel { version > WireVersion.first ? FeatureLevel(rawValue: UInt16(count(9))) : .floor }
 
     mutating func number() -> UInt64 { UInt64.random(in: 0...(1 << 60), using: &generator) >> UInt64.random(in: 0..<60, using: &generator) }
     mutating func count(_ limit: Int) -> Int { Int.random(in: 0...limit, using: &generator) }
@@ -114,13 +114,13 @@ struct MessageMaker {
                     ballot: ballot(), ballotFirstSlot: slot(), chosenUpTo: chosen, sentAt: instant(), lease: lease,
                     lastAcknowledged: acknowledgement(), answeredProbe: coin() ? instant() : nil,
                     quiescenceOffer: version > 3 && coin() ? GroupTicket(process: word(), number: UInt16(count(1023))) : nil,
-                    storedByAll: version > 3 && coin() ? slot() : nil, horizon: version > 4 ? chosen.advanced(by: count(4096)) : .none)),
+                    storedByAll: version > 3 && coin() ? slot() : nil, horizon: version > 3 ? chosen.advanced(by: count(4096)) : .none)),
             .heartbeatReply(
                 HeartbeatReply(
                     ballot: ballot(), sentAt: instant(), acknowledgement: acknowledgement(), chosenUpTo: slot(), appliedUpTo: slot(),
                     probe: instant(), hasFreeSpace: coin(), supportedLevel: level(), reach: version > 3 ? UInt8(count(9)) : 0,
                     isQuiescent: version > 3 && coin(), storedUpTo: version > 3 && coin() ? slot() : nil,
-                    syncTime: version > 4 ? .milliseconds(Int64(count(9000))) : nil)),
+                    syncTime: version > 3 ? .milliseconds(Int64(count(9000))) : nil)),
             .fetch(Fetch(from: slot(), through: slot(), runs: version > 3 ? UInt16(count(9)) : 1)),
             .chosenEntries(
                 ChosenEntries(
@@ -145,7 +145,7 @@ struct MessageMaker {
             .propose(session: session, sequence: word(), previous: word(), command: bytes(50)),
             .refused(session: session, sequence: word(), .notLeader(two.rawValue)),
             .refused(session: session, sequence: word(), .notLeader(nil)),
-            .query(token: word(), .get(key: bytes(9)), connection: version > 4 ? word() : nil),
+            .query(token: word(), .get(key: bytes(9)), connection: version > 3 ? word() : nil),
             .query(token: word(), .scan(after: word(), count: 3, pattern: nil)),
             .answer(token: word(), .value(nil)), .answerTooLarge(token: word(), byteCount: number()),
             .queryRefused(token: word(), .busy), .queryRefused(token: word(), .diskFull), .snapshotUnavailable, .snapshotInProgress,

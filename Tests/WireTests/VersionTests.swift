@@ -18,16 +18,12 @@ import Testing
         try receiver.heard(sender.hello, from: one)
     }
 
-    @Test(arguments: 1...20 as ClosedRange<UInt64>, [4, 5] as [UInt8]) func everyMessageRoundTripsInNewerVersions(
-        seed: UInt64, newest: UInt8
-    ) throws {
-        let receiver = FrameCodec(cluster: cluster(), node: two, newestVersion: newest)
-        try sender.heard(receiver.hello, from: two)
-        try receiver.heard(sender.hello, from: one)
-        var maker = MessageMaker(seed: seed, version: newest)
+    @Test(arguments: 1...20 as ClosedRange<UInt64>) func everyMessageRoundTripsInTheNewestVersion(seed: UInt64) throws {
+        try greet()
+        var maker = MessageMaker(seed: seed, version: WireVersion.newest)
         let sections = maker.sections()
         let frame = sender.frame(of: sections)
-        #expect(version(of: frame) == newest)
+        #expect(version(of: frame) == WireVersion.newest)
         #expect(try receiver.sections(in: frame) == sections)
         for section in sections { #expect(try receiver.sections(in: sender.frame(of: [section])) == [section]) }
     }
@@ -58,7 +54,7 @@ import Testing
 
     @Test func everyFlippedBitIsDetected() throws {
         try greet()
-        var maker = MessageMaker(seed: 1, version: 4)
+        var maker = MessageMaker(seed: 1, version: WireVersion.newest)
         let frame = sender.frame(of: maker.sections())
         let accepted = (0..<frame.readableBytes * 8).filter { bit in
             var flipped = frame
@@ -77,55 +73,56 @@ import Testing
         #expect(version(of: sender.frame(of: [])) == 3)
     }
 
-    /// The probes of the first release contain zeros in place of the hello.
-    @Test func peerOfTheFirstReleaseGetsTheFirstVersion() throws {
-        try greet()
-        try sender.heard(nil, from: two)
-        #expect(version(of: sender.frame(of: [])) == 3)
-        let old = FrameCodec(cluster: cluster(), node: two, newestVersion: 3, supportedLevel: .v1)
-        #expect(old.hello == nil)
-        #expect(throws: WireError.version(theirs: 5, newest: 3)) {
-            try sender.heard(receiver.hello, from: two)
-            _ = try old.frame(datagram: sender.frame(of: []))
-        }
+    @Test func peerOfTheLastReleaseGetsTheNewestVersion() throws {
+        try sender.heard(FrameCodec(cluster: cluster(), node: two, supportedLevel: .floor).hello, from: two)
+        #expect(version(of: sender.frame(of: [])) == 5)
     }
 
-    /// A process that has just started does not know yet whether the sender has the same shards.
-    @Test func messagesInANewerVersionAreRefusedBeforeAHello() throws {
-        try sender.heard(receiver.hello, from: two)
+    @Test(arguments: 1..<FeatureLevel.floor.rawValue) func helloBelowTheFloorIsRefused(number: UInt16) throws {
+        let level = FeatureLevel(rawValue: number)
+        let old = FrameCodec(cluster: cluster(), node: one, supportedLevel: level)
+        let greeting = try receiver.frame(
+            datagram: old.frame(of: [.link(.greeting), .link(.probe(number: 1, hello: old.hello, padding: 0))]))
+        #expect(throws: WireError.oldRelease(one, level)) { try receiver.checkSender(of: greeting) }
+        #expect(throws: WireError.oldRelease(one, level)) { try receiver.heard(old.hello, from: one) }
+        #expect(throws: WireError.noHello(one)) { try receiver.checkHello(before: greeting) }
+    }
+
+    /// The probes of release 0.1.0 contain zeros in place of the hello.
+    @Test func probeWithoutAHelloIsRefused() throws {
+        let probe = try receiver.frame(datagram: sender.frame(of: [.link(.probe(number: 1, hello: nil, padding: 100))]))
+        #expect(throws: WireError.oldRelease(one, .v1)) { try receiver.checkSender(of: probe) }
+    }
+
+    /// Release 0.3.0 switches to version 4 once it has this node's hello, and so may never send a probe in version 3.
+    @Test func version4FrameNamesItsReleaseAndCarriesNoMessages() throws {
+        try greet()
+        let old = FrameCodec(cluster: cluster(), node: one, supportedLevel: FeatureLevel(rawValue: 3))
+        var bytes = ByteBuffer()
+        let open = sender.openFrame(to: two, in: &bytes)
+        bytes.setInteger(4 as UInt8, at: 4)
+        bytes.writeSection(LinkMessage.probe(number: 1, hello: old.hello, padding: 0))
+        sender.closeFrame(open, in: &bytes)
+        let frame = try receiver.frame(datagram: bytes)
+        #expect(throws: WireError.oldRelease(one, FeatureLevel(rawValue: 3))) { try receiver.checkSender(of: frame) }
+        #expect(throws: WireError.version(theirs: 4)) { try receiver.checkHello(before: frame) }
+    }
+
+    /// A process that has just started knows neither the sender's release nor its shards.
+    @Test(arguments: [false, true]) func messagesAreRefusedBeforeAHello(isNewest: Bool) throws {
+        if isNewest { try sender.heard(receiver.hello, from: two) }
         let frame = try receiver.frame(datagram: sender.frame(of: []))
         #expect(throws: WireError.noHello(one)) { try receiver.checkHello(before: frame) }
         try receiver.heard(sender.hello, from: one)
+        receiver.reconnects(to: one)
         try receiver.checkHello(before: frame)
-        sender.reconnects(to: two)
-        try FrameCodec(cluster: cluster(), node: two).checkHello(before: try receiver.frame(datagram: sender.frame(of: [])))
     }
 
-    /// Between a reconnect and the next hello, two new nodes speak version 3. A snapshot request in that version does not contain the
-    /// feature level of its sender.
-    @Test func oldVersionSnapshotRequestGetsTheLevelOfTheLastHello() throws {
-        let request = SnapshotRequest(atLeast: 5, slot: 0, offset: 0, supportedLevel: FeatureLevel.newest.rawValue)
-        let need = Section.service(.snapshotWanted(request), ShardID(rawValue: 1))
-        let old = SnapshotRequest(atLeast: 5, slot: 0, offset: 0, supportedLevel: FeatureLevel.v1.rawValue)
-        #expect(try receiver.sections(in: sender.frame(of: [need])) == [.service(.snapshotWanted(old), ShardID(rawValue: 1))])
-        try greet()
-        sender.reconnects(to: two)
-        receiver.reconnects(to: one)
-        let frame = sender.frame(of: [need])
-        #expect(version(of: frame) == 3)
-        #expect(try receiver.sections(in: frame) == [need])
-        // Another program may have started on the sender's node, with an empty disk. For the group, only the level in the message itself
-        // counts.
-        let introduction = Introduction(stage: .bootstrapping, members: [], supportedLevel: .newest, wantsAnswer: false)
-        let replica = ReplicaIdentity(node: one, incarnation: Incarnation(rawValue: 1), boot: Boot(rawValue: 1))
-        let to = ReplicaIdentity(node: two, incarnation: .unknown, boot: .unknown)
-        let envelope = Envelope(from: replica, to: to, configuration: 0, message: .introduction(introduction))
-        let read = try receiver.sections(in: sender.frame(of: [.envelope(envelope, ShardID(rawValue: 1))]))
-        guard case .envelope(let heard, _)? = read.first, case .introduction(let message) = heard.message else {
-            Issue.record("no introduction, but \(read)")
-            return
+    @Test func senderOfTheFirstVersionCountsAsSupportingTheFloor() throws {
+        func request(_ level: FeatureLevel) -> Section {
+            .service(.snapshotWanted(SnapshotRequest(atLeast: 5, slot: 0, offset: 0, supportedLevel: level.rawValue)), ShardID(rawValue: 1))
         }
-        #expect(message.supportedLevel == .v1)
+        #expect(try receiver.sections(in: sender.frame(of: [request(.newest)])) == [request(.floor)])
     }
 
     @Test func aHelloOfAnotherClusterIsRefused() throws {
@@ -159,6 +156,8 @@ import Testing
         let greeting = namesake.frame(of: [.link(.greeting), .link(.probe(number: 1, hello: namesake.hello, padding: 0))])
         #expect(throws: WireError.foreignCluster) { try receiver.checkSender(of: receiver.frame(datagram: greeting)) }
         #expect(throws: WireError.foreignCluster) { try receiver.heard(namesake.hello, from: one) }
+        let old = FrameCodec(cluster: cluster(), node: one, supportedLevel: FeatureLevel(rawValue: 6))
+        #expect(throws: WireError.oldRelease(one, FeatureLevel(rawValue: 6))) { try receiver.heard(old.hello, from: one) }
         #expect(receiver.version(for: one) == WireVersion.newest)
         try receiver.checkHello(before: receiver.frame(datagram: sender.frame(of: [])))
     }
@@ -170,14 +169,13 @@ import Testing
         #expect(throws: WireError.misnamedSender(one)) { try receiver.heard(reordered.hello, from: one) }
     }
 
-    @Test func version4HeaderMatchesTheGoldenBytes() throws {
-        let receiver = FrameCodec(cluster: cluster(), node: two, newestVersion: 4)
+    @Test func version5HeaderMatchesTheGoldenBytes() throws {
         sender.clusterIdentity = 0x0102_0304_0506_0708
         try sender.heard(receiver.hello, from: two)
         let frame = sender.frame(of: [.link(.echo(number: 7))])
         let digits = frame.readableBytesView.map { String(UInt16($0) | 0x100, radix: 16).suffix(2) }.joined()
         // Magic, version, flags, sender, receiver, length; then cluster, checksum, and an echo.
-        #expect(digits.hasPrefix("44435245" + "0400" + "01000200" + "11000000" + "0807060504030201"))
+        #expect(digits.hasPrefix("44435245" + "0500" + "01000200" + "11000000" + "0807060504030201"))
         #expect(digits.hasSuffix("420000000008000000" + "0700000000000000"))
         #expect(frame.readableBytes == 30 + 17)
     }

@@ -123,6 +123,9 @@ final class Replica {
     /// group replaces one whose data was lost, some keys may have moved to other shards, and it would wrongly report them as absent.
     var isServedKeyRangeUnknown: Bool { startsWithUnknownKeyRange && status.firstLevel >= .v7 && !table.knowsServedKeyRange }
 
+    /// False while the group is below the floor of the feature levels, or does not know its keys. Its leader mends both by itself.
+    var takesCommands: Bool { status.level >= .floor && !isServedKeyRangeUnknown }
+
     /// Whether this replica applies the log to a table of keys. Witnesses and non-members do not.
     var hasTable: Bool { status.isMember && !isWitness }
 
@@ -175,11 +178,11 @@ final class Replica {
     /// or its clock, and before any message is sent. Otherwise another loop could still use a lease that a sent message has given up.
     private func publishLeaseToOtherEventLoops() {
         var terms: ReadLease.Terms?
-        let hasTime = status.leads == nil ? expiry.clockOffsetFromMonotonic != nil : expiry.canJudgeExpiryForReads(at: status.level)
-        if !isClosed, status.readsUnder != nil, hasTime, !isServedKeyRangeUnknown, let endsAt = groupReadStatus.leaseEnd {
+        let hasTime = status.leads == nil ? expiry.clockOffsetFromMonotonic != nil : expiry.canJudgeExpiryForReads
+        if !isClosed, status.readsUnder != nil, hasTime, takesCommands, let endsAt = groupReadStatus.leaseEnd {
             terms = ReadLease.Terms(
                 endsAt: endsAt, chosenUpTo: status.chosenUpTo, lastPossiblyChosenSlot: status.horizon, featureLevel: status.level,
-                groupClockOffset: status.level >= .v2 ? expiry.clockOffsetFromMonotonic : nil,
+                groupClockOffset: expiry.clockOffsetFromMonotonic,
                 knownMachinePauseCount: handledMachinePauseCount)
         }
         if exchange(&publishedLeaseTerms, with: terms) != terms { readLease.publish(terms, below: readHorizon) }
@@ -208,18 +211,18 @@ final class Replica {
         // Ignore a retry of a command in flight: the first copy's outcome answers both. Otherwise, at a leader that can't reach its
         // followers, retries would use up the limited window of slots that are not chosen yet.
         if sessionOrder.isInFlight(sequence, of: session) { return }
-        guard sessionOrder.mayPropose(after: previous, in: session), !isServedKeyRangeUnknown else { return refuse(.notLeader(nil)) }
+        guard sessionOrder.mayPropose(after: previous, in: session), takesCommands else { return refuse(.notLeader(nil)) }
         guard hasProposalCapacity else { return refuse(.busy) }
         if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
         extendLeaseForLargeCommand(byteCount: command.count)
         if status.isQuiescent, SessionCommand.isClockReset(command) { step(.wakeWanted) }
         var command = command
         if call == nil {
-            guard expiry.tryAddGroupClockTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
-            if status.level >= .v3, SessionCommand.needsLimits(command) {
+            guard expiry.tryAddGroupClockTime(to: &command) else { return refuse(.notLeader(nil)) }
+            if SessionCommand.needsLimits(command) {
                 limits.addAnswerAndWorkLimits(to: &command, of: origin, in: group.configuration, at: status.level)
             }
-            if status.level >= .v7 { SessionCommand.allowClosingAnotherSession(in: &command) }
+            SessionCommand.allowClosingAnotherSession(in: &command)
         }
         sessionOrder.recordProposed(sequence, of: session)
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, procedureToRun: call))
@@ -238,7 +241,7 @@ final class Replica {
     func refusal(of command: [UInt8], isProcedure: Bool = false) -> Refusal? {
         if status.refusesWrites, !isProcedure, SessionCommand.needsDiskSpace(command) { return .diskFull }
         if isProcedure, proposals.procedureCount >= limits.queuedProceduresMax { return .busy }
-        return proposals.byteCount + command.count <= limits.queuedProposalBytesMax && limits.allowsProposal(command, at: status.level)
+        return proposals.byteCount + command.count <= limits.queuedProposalBytesMax && limits.allowsCommand(encodedByteCount: command.count)
             ? nil : .busy
     }
 
@@ -332,7 +335,7 @@ final class Replica {
 
     /// Whether the table is within the staleness bound for local reads.
     var isWithinStalenessBound: Bool {
-        !isServedKeyRangeUnknown && groupReadStatus.staleness(at: timing.now).map { $0 <= localReadStalenessMax } ?? false
+        takesCommands && groupReadStatus.staleness(at: timing.now).map { $0 <= localReadStalenessMax } ?? false
     }
 
     // MARK: Events from the ledger and the table
@@ -422,13 +425,13 @@ final class Replica {
 
     func endEventLoopIteration() {
         reads.retryStrandedReads()
-        if let ballot = status.leads, longCommandPacing.tableNeedsNextStep,
+        if let ballot = status.leads, status.level >= .floor, longCommandPacing.tableNeedsNextStep,
             longCommandPacing.reserveStepIfDue(under: ballot, behind: proposals, roundTripIfDistant: roundTripIfQuorumIsDistant)
         {
-            proposeInternalCommand(.step(workMax: longCommandPacing.stepSizer.workUnitsPerStep, unlocksFlushes: status.level >= .v4))
+            proposeInternalCommand(.step(workMax: longCommandPacing.stepSizer.workUnitsPerStep, unlocksFlushes: true))
         }
-        if let ballot = status.leads, status.level >= .v2 {
-            expiry.tick(under: ballot, at: status.level, roundTripIfDistant: roundTripIfQuorumIsDistant) {
+        if let ballot = status.leads, status.level >= .floor {
+            expiry.tick(under: ballot, roundTripIfDistant: roundTripIfQuorumIsDistant) {
                 group.configuration.map { TableHashVoters($0.members) }
             }
             publishLeaseToOtherEventLoops()

@@ -309,7 +309,7 @@ package final class ShardServer: CommandExecutor {
         guard shardClient.featureLevel < replica.status.level else { return }
         shardClient.raiseFeatureLevel(to: replica.status.level)
         guard replica.status.leads != nil else { return }
-        for node in settings.nodesWithoutReplica { loopback.send(.level(featureLevel), to: node) }
+        for node in settings.nodesWithoutReplica { loopback.send(.level(replica.status.level.rawValue), to: node) }
     }
 
     private func handleReplicaRequests() {
@@ -369,14 +369,12 @@ package final class ShardServer: CommandExecutor {
         return replica.isWithinStalenessBound
     }
 
-    package var featureLevel: UInt16 { replica.status.level.rawValue }
     package var hasLocalTable: Bool { replica.hasTable }
 
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard !replica.isClosed else { return completion(.failed(.replicaRemoved)) }
         publishFeatureLevel()
-        if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader, replica.status.level >= .v4 || !command.mustWaitForLevel4
-        {
+        if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader, replica.status.level >= .floor {
             replica.reads.startLocal(query, waitsForLocks: !query.isOfClient) { [weak self] reply in
                 // If the keys are locked, send the read to the leader, since a retry here might always find them locked again. The leader
                 // puts the read into the log, where it queues for the locks like a write.
@@ -412,7 +410,7 @@ package final class ShardServer: CommandExecutor {
     package func tableForLeaseReads() -> LeasedTable? { replica.tableForLeaseReads }
 
     package func answerInline(_ procedure: Procedure) -> Outcome? {
-        guard replica.status.level >= .v4, let point = replica.tableForLeaseReads?.readRequirements,
+        guard let point = replica.tableForLeaseReads?.readRequirements,
             point.readTime.groupClockMilliseconds > 0
         else { return nil }
         let read = makeScriptRead(of: procedure, stepsMax: Self.inlineScriptInstructionsMax)

@@ -240,7 +240,7 @@ final class ProcedureRun {
 
     private func outcome(of write: AnyWrite) throws(RequestError) -> Outcome {
         try begin(.mutation(.write(write)))
-        let write = Corrections.applied(to: write.hasTTL ? write.operation.anchored(at: time).erased : write, atLevel: source.featureLevel)
+        let write = Corrections.applied(to: write.hasTTL ? write.operation.anchored(at: time).erased : write)
         let command: Command = .mutation(.write(write))
         if let computed = write.operation.computed { return try outcome(ofEffects: computed) }
         // A cross-shard run needs no level check, since it logs only the resulting rows.
@@ -337,7 +337,7 @@ final class ProcedureRun {
         if case .one(let key) = command.keys, isHere(key) { return }
         let named = command.keys.all + command.patternKeys(among: keys.compactMap(\.upper))
         guard named.isEmpty ? engine.shardCount.load(ordering: .relaxed) == 1 : named.allSatisfy(isHere) else {
-            needsOtherShard = source.featureLevel >= FeatureLevel.v3.rawValue
+            needsOtherShard = true
             let which = named.first { !isHere($0) }.map { KeyText.quoted(Database.name(of: $0)) } ?? "a command for all keys"
             throw RequestError("CROSSSHARD the script runs in the shard of its keys, \(keys[0].text), and can't use \(which)")
         }

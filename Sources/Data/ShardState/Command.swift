@@ -6,17 +6,13 @@ package enum Command: Hashable, Sendable {
     case query(Query)
     case mutation(Mutation)
 
-    /// The feature level that a group must have for this command.
+    /// The feature level that a group must have for this command. It says nothing of levels up to the floor, which every group has.
     package var neededLevel: UInt16 {
         switch self {
         case .query(let query): query.neededLevel
         case .mutation(let mutation): mutation.neededLevel
         }
     }
-
-    /// Whether the command must wait until its group reaches feature level 4. `keyCounts` is exempt, since the shard's client can fall back
-    /// on an older query.
-    package var mustWaitForLevel4: Bool { neededLevel >= 4 && self != .query(.keyCounts) }
 
     package var keys: CommandKeys {
         switch self {
@@ -70,21 +66,6 @@ package enum Command: Hashable, Sendable {
         case .query(.transaction(let transaction)), .mutation(.transaction(let transaction)): transaction
         case .mutation(.procedure): nil
         default: Transaction(conditions: [], commands: [self])
-        }
-    }
-
-    /// The command with its batch turned into a plain transaction, for a group below feature level 7.
-    package var withoutBatchPositions: Command {
-        func plain(_ batch: Transaction) -> Transaction {
-            Transaction(conditions: batch.conditions, expected: batch.expected, commands: batch.commands, reply: batch.reply)
-        }
-        switch self {
-        case .mutation(.transaction(let batch)) where batch.isBatch: return .mutation(.transaction(plain(batch)))
-        case .mutation(.twoPhase(.prepare(let own))) where own.transaction.isBatch:
-            let request = PrepareRequest(
-                id: own.id, participants: own.participants, mayWait: own.mayWait, ranges: own.ranges, transaction: plain(own.transaction))
-            return .mutation(.twoPhase(.prepare(request)))
-        default: return self
         }
     }
 

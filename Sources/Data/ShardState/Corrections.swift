@@ -1,27 +1,20 @@
 package import DecreeCommands
 import DecreeRows
 
-/// Fixes, from feature level 3 on, two writes in which release 0.2.0 differs from Redis: reading a consumer's pending entries counts as a
+/// Fixes two writes whose logged form has to keep the behavior of release 0.2.0: reading a consumer's pending entries counts as a
 /// redelivery (`GroupRead.countsRedelivery`), and `KEEPTTL` keeps the TTL of a collection (`SetString.keepingCollectionTTL`).
 ///
-/// Clients never request the fixed behavior. The leader rewrites their commands, since only it knows the level for certain: the client's
-/// node may have no replica of the shard, or may run release 0.2.0.
+/// The leader rewrites the commands, since nodes of release 0.7.0 send them uncorrected.
 package enum Corrections {
-    package static let neededLevel: UInt16 = 3
+    package static func applied(to write: AnyWrite) -> AnyWrite { replacement(of: write)?.erased ?? write }
 
-    /// Returns the write that a group at this feature level executes for `write`.
-    package static func applied(to write: AnyWrite, atLevel level: UInt16) -> AnyWrite {
-        level >= neededLevel ? replacement(of: write)?.erased ?? write : write
-    }
-
-    /// Returns the corrected command, for a group that has reached `neededLevel`.
     package static func applied(to command: Command) -> Command {
         if case .mutation(let mutation) = command, let replaced = replacement(of: mutation) { .mutation(replaced) } else { command }
     }
 
     /// Corrects an encoded `SessionCommand` in place.
-    package static func apply(to bytes: inout [UInt8], atLevel level: UInt16) {
-        guard level >= neededLevel, mayNeedCorrection(bytes), let command = try? SessionCommand(bytes: bytes),
+    package static func apply(to bytes: inout [UInt8]) {
+        guard mayNeedCorrection(bytes), let command = try? SessionCommand(bytes: bytes),
             let mutation = replacement(of: command.mutation)
         else { return }
         bytes =

@@ -94,16 +94,11 @@ package enum Mutation: Sendable {
         case .write(let write): write.code.level
         case .transaction(let transaction): transaction.neededLevel
         case .transfer(let command): command.neededLevel
-        case .openSession, .compareTables: 1
-        case .keepSession(let unanswered): unanswered.isEmpty ? 1 : 7
-        case .procedure(let procedure): procedure.needsFourthLevel ? 4 : procedure.position == nil ? 2 : 3
-        case .changeLibraries, .compareRows: 2
-        case .removeExpired(_, let skipsUsed): skipsUsed ? 4 : 2
-        case .twoPhase(.prepare(let prepare)): max(prepare.transaction.neededLevel, 3)
-        case .watchAbsent, .twoPhase: 3
-        case .step(_, let unlocksFlushes): unlocksFlushes ? 4 : 3
-        case .resetClock, .cancel: 4
-        case .shared: 6
+        case .twoPhase(.prepare(let prepare)): prepare.transaction.neededLevel
+        case .openSession, .keepSession, .procedure, .changeLibraries, .compareTables, .compareRows, .removeExpired, .watchAbsent,
+            .twoPhase,
+            .step, .resetClock, .cancel, .shared:
+            0
         }
     }
 
@@ -132,9 +127,6 @@ package enum Mutation: Sendable {
             []
         }
     }
-
-    /// Whether the command needs version 2 of the byte form of `SessionCommand`.
-    package var hasLongFirstKey: Bool { firstKey.count > SessionCommand.keyBytesMax }
 
     /// False for commands that free disk space or need none. A leader accepts those while a disk is full.
     package var needsDiskSpace: Bool {

@@ -74,9 +74,6 @@ package struct Procedure: Hashable, Sendable {
     package var notes: Notes = []
     /// Identifies a client that tracks keys. The reply then includes it, and the keys that were read. Nil below feature level 3.
     package var tracker: UInt64?
-    /// Whether the transaction switches databases, or has a command of feature level 4. Below that level, a leader would run only the other
-    /// requests. It is not encoded, since the client's node checks it.
-    package var needsFourthLevel: Bool = false
 
     package init(
         watched: [WatchedKey] = [], requests: [CopiedArguments], sources: [Source] = [], database: Database = .first,
@@ -106,22 +103,6 @@ package struct Procedure: Hashable, Sendable {
 
     /// Keeps only the scripts' hashes. A replica that lacks a script refuses the procedure, and the retry includes the texts.
     package mutating func dropTexts() { sources = sources.map { Source(hash: $0.hash, text: nil) } }
-
-    /// The form that release 0.2.0 reads, in which each call has its script's source.
-    package var withSourcesInRequests: Procedure {
-        let texts = Dictionary(sources.map { ($0.hash, $0.text) }) { first, _ in first }
-        var procedure = self
-        procedure.sources = []
-        procedure.position = nil
-        procedure.tracker = nil
-        procedure.notes = []
-        procedure.requests = requests.map { copy in
-            let request = copy.all
-            guard request[0].starts(with: "EVALSHA".utf8), request.count > 1, let text = texts[request[1]] ?? nil else { return copy }
-            return CopiedArguments([Bytes("EVAL".utf8) + request[0].dropFirst("EVALSHA".utf8.count), text] + request.dropFirst(2))
-        }
-        return procedure
-    }
 }
 
 /// The byte form: flags u8 (bit 0 transaction, bits 1 to 6 the database, bit 7 feature level 3), version u8, the optional user, keys,

@@ -87,9 +87,7 @@ package enum Query: ByteForm, Sendable {
         case deferredOutcomes = 34
         case part = 35
         case logEnd = 36
-        /// Needs feature level 4.
         case keyCounts = 40
-        /// Below feature level 6, the shard's client answers this query itself.
         case script = 41
     }
 
@@ -143,17 +141,17 @@ package enum Query: ByteForm, Sendable {
         }
     }
 
-    /// Asks for the group's feature level. A leader answers with it from level 4 on. Older releases can decode it, and answer with an empty
-    /// list.
+    /// Asks the leader for the group's feature level. Release 0.7.0 knows the question only as a `WATCH` of no keys.
     package static let featureLevel: Query = .modifiedSlots(keys: [])
 
     /// The feature level from which every possible leader can answer the query.
     package var neededLevel: UInt16 {
-        if case .read(let read) = self { return read.code.level }
-        if case .transaction(let transaction) = self { return transaction.commands.reduce(2) { max($0, $1.operation?.code.level ?? 2) } }
-        if case .part(let read) = self { return max(Query.transaction(read.transaction).neededLevel, 3) }
-        if case .keyCounts = self { return 4 }
-        return kind <= Kind.randomKey.rawValue ? 1 : kind < Kind.preconditions.rawValue ? 2 : 3
+        switch self {
+        case .read(let read): read.code.level
+        case .transaction(let transaction): transaction.neededLevel
+        case .part(let read): read.transaction.neededLevel
+        default: 0
+        }
     }
 
     package var keys: CommandKeys {

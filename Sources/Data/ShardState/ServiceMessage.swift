@@ -61,34 +61,12 @@ extension ServiceMessage {
         }
     }
 
-    /// The feature level that the receiver must support. An older release would close the stream on this message, and works without it.
-    package var neededLevel: UInt16 {
+    /// Whether the message has a field that its receiver needs, and that the first wire version lacks. Without its connection, a query
+    /// would be ordered with those of all other clients. Without its sender's level, a snapshot request might be refused.
+    package var needsNegotiatedVersion: Bool {
         switch self {
-        case .waiting, .level: 4
-        case .query(_, .script, _): 6
-        case .snapshotInProgress: 7
-        default: 1
-        }
-    }
-
-    /// The largest answer that a node of release 0.2.0 accepts.
-    package static let legacyAnswerBytesMax: Int = 15 << 20
-
-    /// The replacement message for a node below feature level 3, which would close the stream on an unknown outcome. Such a node may have
-    /// no replica of the shard, so it does not hold the group's level down. Nil means to send nothing: the node asks again, and handles a
-    /// late outcome like any other.
-    package var forEarlierRelease: ServiceMessage? {
-        switch self {
-        case .outcome(_, _, .failed(.deferred)), .outcome(_, _, .failed(.locked)): nil
-        case .outcome(let session, let sequence, .failed(.undecided)):
-            .outcome(session: session, sequence: sequence, .failed(.expiryPending))
-        case .answer(let token, .failed(.undecided)): .queryRefused(token: token, .busy)
-        // The answer to `count` tells the coordinator that the shard does not take part in transactions yet.
-        case .query(let token, .part, _): .query(token: token, .count)
-        case .answer(let token, .failed(.locked)): .queryRefused(token: token, .notLeader(nil))
-        case .answer(let token, let outcome) where outcome.byteCount > Self.legacyAnswerBytesMax:
-            .answerTooLarge(token: token, byteCount: UInt64(outcome.byteCount))
-        default: self
+        case .query, .snapshotWanted: true
+        default: false
         }
     }
 }

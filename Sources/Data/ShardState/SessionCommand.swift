@@ -261,7 +261,6 @@ extension SessionCommand: ByteForm {
         // The leader adds the limits and marks. If the command already had them, the duplicates would make the entry unreadable.
         return command.answerBytesMax == nil && command.workMax == nil && !command.mayCloseAnotherSession
             && command.mutation.neededLevel <= level
-            && (level >= 3 || !hasLongKey(bytes)) && (level >= 7 || !command.isOrdered)
     }
 
     /// False for commands that free disk space or need none: deletes, and a session's own commands. A leader accepts these while a disk is

@@ -53,7 +53,7 @@ package struct Transaction: Hashable, Sendable {
             conditions: [], commands: indexes.map { commands[$0] }, reply: reply, positions: isBatch ? indexes.map { positions[$0] } : [])
     }
 
-    var neededLevel: UInt16 { commands.reduce(expected.reduce(isBatch ? 7 : 2) { max($0, $1.neededLevel) }) { max($0, $1.neededLevel) } }
+    var neededLevel: UInt16 { commands.reduce(0) { max($0, $1.neededLevel) } }
 
     package var writes: [any WriteOperation] { commands.compactMap { $0.write?.operation } }
 
@@ -124,7 +124,7 @@ package struct ExpectedRow: Hashable, Sendable {
         self.expiresAt = expiresAt
     }
 
-    var neededLevel: UInt16 { content?.last == Self.digestTag ? 4 : 2 }
+    private var formLevel: UInt16 { content?.last == Self.digestTag ? 4 : 2 }
 
     /// Encodes content for comparison: a short string as it is, a long one as its hash and length, and a collection as its row, which
     /// includes a hash of the elements. The last byte says which form it is.
@@ -156,7 +156,7 @@ package struct ExpectedRow: Hashable, Sendable {
             collection.id = 0
             found = .collection(collection)
         }
-        return Self.bytes(of: found, atLevel: neededLevel).isSame(as: content)
+        return Self.bytes(of: found, atLevel: formLevel).isSame(as: content)
     }
 }
 

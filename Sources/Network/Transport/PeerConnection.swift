@@ -87,14 +87,14 @@ final class PeerConnection {
     var queueByteCount: Int { queue.byteCount + channelByteCount }
 
     /// Queues a message for the next `flush`. Drops and counts it if the queue is full, or the message is too long.
-    func send(byteCountMax: Int? = nil, _ write: (inout ByteBuffer, UInt8) -> Void) {
+    func send(_ write: (inout ByteBuffer, UInt8) -> Void) {
         guard !isStopped else { return }
         if queueByteCount >= limits.queueByteCountMax { channelByteCount = bufferedInChannel() }
         guard queueByteCount < limits.queueByteCountMax else {
             counts.value.queueDropped += 1
             return
         }
-        guard queue.append(byteCountMax: byteCountMax ?? limits.messageByteCountMax, write) else {
+        guard queue.append(write) else {
             counts.value.oversizeDropped += 1
             return
         }

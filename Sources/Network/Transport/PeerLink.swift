@@ -9,8 +9,8 @@ import NIOCore
 
 /// This node's link to one peer. It decides whether a message goes by datagram or by stream, and batches the messages for each.
 final class PeerLink {
-    private static let heldQueriesMax = 65_536
-    /// How long a query is held at most. By then its client has sent it again.
+    private static let heldMessagesMax = 65_536
+    /// How long a message is held at most. By then its sender has repeated it, if it still matters.
     private static let holdMax = TimeAmount.seconds(1)
 
     let peer: NodeID
@@ -38,9 +38,10 @@ final class PeerLink {
     var onClosed: (NodeID) -> Void = { _ in }
     var onRemoved: (NodeID, UInt64) -> Void = { _, _ in }
     private var isConnectionNew = false
-    /// Queries that wait for the peer's hello. Wire version 3 does not identify client connections, so the peer would put the reads of all
-    /// clients into one order.
-    private var heldQueries: [(message: ServiceMessage, shard: ShardID, since: NIODeadline)] = []
+    /// Messages that wait for the peer's hello.
+    private var heldMessages: [(section: Section, since: NIODeadline)] = []
+    /// The feature level in the last hello that was refused as too old. Nil again once a newer process of the peer has connected.
+    private var refusedLevel: FeatureLevel?
 
     private var messagesSentByDatagram: UInt64 = 0
     private var messagesReceivedByDatagram: UInt64 = 0
@@ -80,22 +81,29 @@ final class PeerLink {
 
     func stop() { connection?.stop() }
 
-    /// The longest message for this peer. An older release closes the stream on a longer one.
-    private var messageByteCountMax: Int {
-        codec.supportedLevel(of: peer) >= .v3 ? limits.longMessageByteCountMax : limits.messageByteCountMax
+    /// Whether the peer runs a refused release. A stray old process with the peer's name does not count while the real one is connected.
+    private var runsOldRelease: Bool { refusedLevel != nil && !codec.knowsVersion(of: peer) }
+
+    /// Whether the peer may get more than link messages. An old release accepts this node's streams, and would act on what they carry.
+    private var isAdmitted: Bool { codec.hasHello(from: peer) && !runsOldRelease }
+
+    private func hold(_ section: Section) {
+        guard heldMessages.count < Self.heldMessagesMax else { return counts.value.queueDropped += 1 }
+        heldMessages.append((section, .now()))
     }
 
     func send(_ envelope: Envelope, shard: ShardID) {
+        guard isAdmitted else { return hold(.envelope(envelope, shard)) }
         if reachability?.isReachable == true, datagramAddress != nil, batch.append(envelope, shard: shard) {
             messagesSentByDatagram += 1
         } else {
-            connection?.send(byteCountMax: messageByteCountMax) { $0.writeSection(envelope, shard: shard, version: $1) }
+            connection?.send { $0.writeSection(envelope, shard: shard, version: $1) }
         }
     }
 
     /// Sends a node's shared heartbeat or its reply. Drops it while the peer is not known to speak a wire version that has it.
     func send(_ message: NodeMessage) {
-        guard codec.version(for: peer) > WireVersion.first else { return }
+        guard codec.knowsVersion(of: peer) else { return }
         if reachability?.isReachable == true, datagramAddress != nil, batch.append(message) {
             messagesSentByDatagram += 1
         } else {
@@ -104,26 +112,21 @@ final class PeerLink {
     }
 
     func send(_ body: ServiceMessage, shard: ShardID) {
-        if case .query = body, !codec.knowsVersion(of: peer) {
-            guard heldQueries.count < Self.heldQueriesMax else { return counts.value.queueDropped += 1 }
-            return heldQueries.append((body, shard, .now()))
-        }
-        let level = codec.supportedLevel(of: peer)
-        guard level.rawValue >= body.neededLevel, let body = level >= .v3 ? body : body.forEarlierRelease else { return }
-        connection?.send(byteCountMax: messageByteCountMax) { $0.writeSection(body, shard: shard, version: $1) }
+        guard body.needsNegotiatedVersion ? codec.knowsVersion(of: peer) : isAdmitted else { return hold(.service(body, shard)) }
+        connection?.send { $0.writeSection(body, shard: shard, version: $1) }
     }
 
-    /// Sends a broadcast. Drops it if the peer's release does not know it, or if many replica messages would have to queue behind it.
+    /// Sends a broadcast. Drops it if many replica messages would have to queue behind it.
     func send(_ message: Broadcast) {
-        guard let connection, codec.supportedLevel(of: peer) >= .v2 else { return }
+        guard isAdmitted else { return hold(.broadcast(message)) }
+        guard let connection else { return }
         if case .pubSub = message {
             // These packets are limited by the flow control window of their origin.
-            guard codec.acceptsPubSubPackets(peer) else { return }
         } else if connection.queueByteCount >= limits.broadcastQueueByteCountMax {
             counts.value.queueDropped += 1
             return
         }
-        connection.send(byteCountMax: messageByteCountMax) { bytes, _ in bytes.writeSection(message) }
+        connection.send { bytes, _ in bytes.writeSection(message) }
     }
 
     /// - Parameter sender: nil while there is no datagram socket.
@@ -160,8 +163,8 @@ final class PeerLink {
         if reachability?.expire(at: now, after: limits.reachableFor) == true {
             counts.log("\(name): datagrams no longer get through; everything goes by TCP")
         }
-        let overdueCount = heldQueries.prefix { $0.since + Self.holdMax < now }.count
-        heldQueries.removeFirst(overdueCount)
+        let overdueCount = heldMessages.prefix { $0.since + Self.holdMax < now }.count
+        heldMessages.removeFirst(overdueCount)
         counts.value.queueDropped += UInt64(overdueCount)
         probe()
         connection?.tick()
@@ -172,7 +175,7 @@ final class PeerLink {
         guard datagramAddress != nil, let number = reachability?.nextProbe() else { return }
         let hello = codec.hello
         let header = FrameHeader.byteCount(of: codec.version(for: peer)) + Section.headerByteCount
-        let padding = datagramByteCountMax - header - 8 - (hello?.byteCount ?? 0)
+        let padding = datagramByteCountMax - header - 8 - hello.byteCount
         _ = batch.append(LinkMessage.probe(number: number, hello: hello, padding: padding))
     }
 
@@ -181,11 +184,34 @@ final class PeerLink {
     /// Notes that something valid, or a part of it, has arrived by stream or datagram.
     func heard(on way: LinkHealth.Way) { health.sign(on: way, at: .now()) }
 
-    /// Sends the held queries, and returns whether there were any.
-    func sendHeldQueries() -> Bool {
-        let held = exchange(&heldQueries, with: [])
-        for query in held { send(query.message, shard: query.shard) }
+    /// Records the peer's hello, and sends the messages that have waited for it. Returns whether there were any.
+    func accept(_ hello: Hello) throws(WireError) -> Bool {
+        let wasRefused = runsOldRelease
+        try codec.heard(hello, from: peer)
+        if wasRefused { refusedLevel = nil }
+        let held = exchange(&heldMessages, with: [])
+        for (section, _) in held {
+            switch section {
+            case .envelope(let envelope, let shard): send(envelope, shard: shard)
+            case .service(let body, let shard): send(body, shard: shard)
+            case .broadcast(let message): send(message)
+            case .node, .link: break
+            }
+        }
         return !held.isEmpty
+    }
+
+    /// Counts a frame that was refused because of the peer's release. Only the first one is logged.
+    func countRefusal(ofLevel level: FeatureLevel) {
+        counts.value.dropped[.oldRelease, default: 0] += 1
+        guard exchange(&refusedLevel, with: level) != level else { return }
+        counts.log(FeatureLevel.refusal(of: name, running: level.release))
+    }
+
+    /// Throws unless the frame's messages may be delivered. The codec's last accepted hello may be from an earlier process of the peer.
+    func checkAdmitted(_ frame: Frame) throws(WireError) {
+        if let refusedLevel, runsOldRelease { throw .oldRelease(peer, refusedLevel) }
+        try codec.checkHello(before: frame)
     }
 
     /// The peer has dialled this node.
@@ -225,7 +251,7 @@ final class PeerLink {
         let isAnswering = connection?.isAnswering ?? false
         let now = NIODeadline.now()
         return PeerStatus(
-            node: peer, path: reachability?.isReachable == true ? .udp : isAnswering ? .tcp : .down,
+            node: peer, path: runsOldRelease ? .down : reachability?.isReachable == true ? .udp : isAnswering ? .tcp : .down,
             isConnected: connection?.isOpen ?? false, messagesSentByDatagram: messagesSentByDatagram,
             messagesReceivedByDatagram: messagesReceivedByDatagram, messagesSentByStream: connection?.messagesSent ?? 0,
             messagesReceivedByStream: messagesReceivedByStream, queueByteCount: connection?.queueByteCount ?? 0,

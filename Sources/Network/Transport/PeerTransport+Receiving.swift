@@ -19,7 +19,7 @@ extension PeerTransport: DatagramDelegate {
             link.heard(on: .datagramsIn)
             while let section = try frame.nextSection() {
                 guard case .link(let message) = section else {
-                    try codec.checkHello(before: frame)
+                    try link.checkAdmitted(frame)
                     deliver(section, from: link, byDatagram: true)
                     continue
                 }
@@ -28,8 +28,13 @@ extension PeerTransport: DatagramDelegate {
                 requestFlush()
             }
         } catch {
-            counts.drop(error, "dropped a datagram: \(error)")
+            drop(error, "dropped a datagram: \(error)")
         }
+    }
+
+    private func drop(_ error: WireError, _ text: @autoclosure () -> String) {
+        guard case .oldRelease(let node, let level) = error, let link = link(from: node) else { return counts.drop(error, text()) }
+        link.countRefusal(ofLevel: level)
     }
 
     /// The link to a sender. It may be nil although the codec accepted the frame, since the codec also knows removed nodes.
@@ -40,9 +45,8 @@ extension PeerTransport: DatagramDelegate {
     func datagramSocketClosed() { forgetDatagramSocket() }
 
     private func recordHello(in message: LinkMessage, on link: PeerLink) throws(WireError) {
-        guard case .probe(_, let hello, _) = message else { return }
-        try codec.heard(hello, from: link.peer)
-        if link.sendHeldQueries() { requestFlush() }
+        guard case .probe(_, let hello?, _) = message else { return }
+        if try link.accept(hello) { requestFlush() }
     }
 
     private func deliver(_ section: Section, from link: PeerLink, byDatagram: Bool) {
@@ -99,7 +103,7 @@ extension PeerTransport: StreamDelegate {
                     echo(on: stream)
                 }
             } else {
-                try codec.checkHello(before: frame)
+                try link.checkAdmitted(frame)
                 deliver(section, from: link, byDatagram: false)
             }
         }
@@ -107,7 +111,7 @@ extension PeerTransport: StreamDelegate {
     }
 
     func stream(_ stream: StreamHandler, failed error: WireError) {
-        counts.drop(error, "closed a connection from \(Self.name(of: stream.channel?.remoteAddress)): \(error)")
+        drop(error, "closed a connection from \(Self.name(of: stream.channel?.remoteAddress)): \(error)")
         guard case .unknownSender(let sender) = error, let hello = codec.helloOfUnknownSender(in: stream.unread),
             stream.certifiedNames?.contains(where: { FrameCodec.hash(ofName: $0) == hello.name }) ?? true
         else { return }

@@ -167,11 +167,6 @@ package final class PeerTransport: NetworkPort {
         Set(links.compactMap { $0.flatMap { $0.isHeard(at: .now(), within: limit) ? $0.peer : nil } })
     }
 
-    /// Whether a peer's latest hello has a feature level below `level`. Level 1 is ignored, since a peer without a hello has it too.
-    package func hasPeer(below level: FeatureLevel) -> Bool {
-        links.compactMap { $0?.peer }.map { codec.supportedLevel(of: $0) }.contains { $0 > .v1 && $0 < level }
-    }
-
     /// The highest epoch of the map that a connected peer runs with, or 0.
     package var newestMapEpochOfPeers: UInt64 {
         links.compactMap { $0?.hasStreams(at: .now()) == true ? $0?.peer : nil }.map(codec.mapEpoch).max() ?? 0
@@ -191,9 +186,6 @@ package final class PeerTransport: NetworkPort {
     package func send(_ message: NodeMessage, to node: NodeID) { link(to: node)?.send(message) }
 
     package func send(_ message: Broadcast, to node: NodeID) { link(to: node)?.send(message) }
-
-    /// The node has to be one of the peers.
-    package func needsPlainPublications(_ node: NodeID) -> Bool { codec.needsPlainPublications(node) }
 
     /// Sends to all other nodes, by stream.
     package func send(_ message: Broadcast) {

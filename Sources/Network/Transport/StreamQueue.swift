@@ -24,18 +24,18 @@ struct StreamQueue {
 
     /// Returns false, and appends nothing, if the message is longer than allowed.
     /// - Parameter write: gets the frame's version.
-    mutating func append(byteCountMax: Int, _ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
-        guard place(byteCountMax: byteCountMax, write) else { return false }
+    mutating func append(_ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
+        guard place(write) else { return false }
         messageCount += 1
         return true
     }
 
     /// Appends a link message. It is not added to `messageCount`, which counts only messages of replicas and clients.
     mutating func append(_ message: LinkMessage) {
-        _ = place(byteCountMax: limits.messageByteCountMax) { buffer, _ in buffer.writeSection(message) }
+        _ = place { buffer, _ in buffer.writeSection(message) }
     }
 
-    private mutating func place(byteCountMax: Int, _ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
+    private mutating func place(_ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
         if isSent { clear() }
         // A frame that was begun before the peer's hello would leave the newer fields out.
         if openFrame?.version != codec.version(for: peer) { close() }
@@ -43,7 +43,7 @@ struct StreamQueue {
         openFrame = frame
         let start = buffer.writerIndex
         write(&buffer, frame.version)
-        guard buffer.writerIndex - start <= byteCountMax else {
+        guard buffer.writerIndex - start <= limits.messageByteCountMax else {
             buffer.moveWriterIndex(to: start)
             return false
         }

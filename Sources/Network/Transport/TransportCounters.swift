@@ -29,7 +29,7 @@ package struct TransportCounters: Hashable, Sendable {
 /// Why something that arrived was refused.
 package enum DropReason: String, Hashable, Sendable, CaseIterable {
     case notOurs, version, flags, foreignCluster, unknownSender, misnamedSender, noHello, misaddressed, tooLarge, truncated, checksum,
-        malformed
+        malformed, oldRelease
     case tooManyConnections, silentConnection
     /// The data is not encrypted, although encryption is required.
     case plain
@@ -47,6 +47,7 @@ package enum DropReason: String, Hashable, Sendable, CaseIterable {
         case .unknownSender: self = .unknownSender
         case .misnamedSender: self = .misnamedSender
         case .uncertified: self = .misnamedSender
+        case .oldRelease: self = .oldRelease
         case .noHello: self = .noHello
         case .misaddressed: self = .misaddressed
         case .tooLarge: self = .tooLarge
@@ -64,7 +65,7 @@ package struct PeerStatus: Hashable, Sendable {
         case udp
         /// Everything goes by TCP.
         case tcp
-        /// The peer answers on neither.
+        /// The peer answers on neither, or its release is refused.
         case down
     }
 

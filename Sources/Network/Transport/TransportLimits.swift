@@ -6,10 +6,8 @@ package struct TransportLimits: Sendable {
     package var datagramByteCountMax = 1400
     /// The most bytes in one frame on a stream. A longer one ends the connection.
     package var frameByteCountMax = 66 << 20
-    /// The most bytes in one message. A longer one is dropped and counted.
-    package var messageByteCountMax = 16 << 20
-    /// The limit on a message from release 0.3.0 on. It fits a value of the maximum length.
-    package var longMessageByteCountMax: Int = 65 << 20
+    /// The most bytes in one message. It fits a value of the maximum length. A longer message is dropped and counted.
+    package var messageByteCountMax = 65 << 20
     /// A frame on a stream is ended once it has this many bytes, so that its receiver can start processing it.
     package var frameByteCountTarget = 256 << 10
     /// The most bytes queued for one peer's stream. Heartbeats still fit behind two messages of the maximum length. Further messages are

@@ -1,4 +1,3 @@
-import DecreePaxos
 import NIOCore
 
 /// Reads little-endian numbers from the body of a section. It never reads past the end. It reserves memory for an announced count only if
@@ -7,16 +6,13 @@ struct BodyReader {
     private var bytes: ByteBuffer
     /// The frame's version. In a newer one, a message may have more fields.
     let version: UInt8
-    /// The feature level in the sender's last hello. The sender may run another release by now, so use this only where that does no harm.
-    let senderLevel: FeatureLevel
 
     /// Larger slots, rounds, instants and durations are refused. The core adds to them, and must not overflow.
     static let numberMax: UInt64 = 1 << 60
 
-    init(_ bytes: ByteBuffer, version: UInt8, senderLevel: FeatureLevel) {
+    init(_ bytes: ByteBuffer, version: UInt8) {
         self.bytes = bytes
         self.version = version
-        self.senderLevel = senderLevel
     }
 
     var remaining: Int { bytes.readableBytes }

@@ -1,13 +1,12 @@
 import DecreeShardState
 import NIOCore
 
-/// The section kinds of messages between gateways, with their wire format. The section's shard is 0. They exist from feature level 2 on,
-/// and an older node is sent none.
+/// The section kinds of messages between gateways, with their wire format. The section's shard is 0.
 ///
 ///     published   whether it is sharded u8; length u32, channel; then the payload to the section's end
 ///     script      the source to the section's end
 ///     scriptsForgotten, scriptsKilled   nothing
-///     pubSub      a packet to the section's end; from feature level 4 on
+///     pubSub      a packet to the section's end
 ///
 /// These numbers are part of the wire format, so they must never be reused.
 enum BroadcastKind: UInt8 {

@@ -8,14 +8,12 @@ package struct Frame {
     package let receiver: NodeID
     package let version: UInt8
     private var sections: ByteBuffer
-    private let senderLevel: FeatureLevel
 
-    init(_ header: FrameHeader, sections: ByteBuffer, senderLevel: FeatureLevel) {
+    init(_ header: FrameHeader, sections: ByteBuffer) {
         sender = header.sender
         receiver = header.receiver
         version = header.version
         self.sections = sections
-        self.senderLevel = senderLevel
     }
 
     /// Decodes the next section, or returns nil at the end. After an error, nothing more can be read from this frame.
@@ -25,13 +23,14 @@ package struct Frame {
             let (number, shard, length) = sections.readMultipleIntegers(endianness: .little, as: (UInt8, UInt32, UInt32).self),
             let body = sections.readSlice(length: Int(length))
         else { throw .truncated }
-        var reader = BodyReader(body, version: version, senderLevel: senderLevel)
+        var reader = BodyReader(body, version: version)
         let section = try decode(number, ShardID(rawValue: shard), &reader)
         try reader.finish()
         return section
     }
 
     /// The hello of the frame's first probe, if there is one. It decodes no other section, and leaves all of them to `nextSection`.
+    /// Throws if that probe has no hello, as those of release 0.1.0 do.
     func peekHello() throws(WireError) -> Hello? {
         var offset = sections.readerIndex
         while let kind = sections.getInteger(at: offset, as: UInt8.self), kind != LinkKind.probe.rawValue {
@@ -43,6 +42,7 @@ package struct Frame {
         var rest = self
         rest.sections.moveReaderIndex(to: offset)
         guard case .link(.probe(_, let hello, _))? = try rest.nextSection() else { return nil }
+        guard let hello else { throw .oldRelease(sender, .v1) }
         return hello
     }
 

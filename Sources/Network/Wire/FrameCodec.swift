@@ -6,8 +6,8 @@ package import NIOCore
 
 /// Encodes and decodes one node's frames. It accepts only frames that are addressed to this node, and come from a known node.
 ///
-/// It writes to each peer in version 3 until the peer has announced a newer one, and again after each reconnect. In a newer version it
-/// accepts messages only from peers that have sent a hello to this process, since only the hello shows that both have the same shards.
+/// It writes to each peer in version 3 until the peer has announced a newer one, and again after each reconnect. It accepts messages only
+/// from peers that have sent a hello to this process, since only the hello shows that the peer's release and shards fit.
 /// Confined to its owner's thread.
 package final class FrameCodec {
     package let node: NodeID
@@ -15,7 +15,6 @@ package final class FrameCodec {
     private let shards: UInt64
     /// A hash of each node's name, indexed by node id. 0 for an unused id.
     private var names: [UInt32] = []
-    private let newestVersion: UInt8
     private let supportedLevel: FeatureLevel
     private var peers: [Peer] = []
     /// The cluster's identity. It is fixed at the cluster's bootstrap, and stays the same for as long as the cluster exists. 0 while this
@@ -28,22 +27,15 @@ package final class FrameCodec {
     private struct Peer {
         /// The version of the frames that are sent to the peer.
         var version = WireVersion.first
-        /// False until the peer's first probe, and again after each reconnect.
-        var isVersionKnown = false
         var hasSaidHello = false
-        /// The feature level in the peer's last hello. The peer may run another release after a restart.
-        var supportedLevel = FeatureLevel.v1
         var mapEpoch: UInt64 = 0
         var mapIdentity: UInt64 = 0
     }
 
-    /// Pass a lower `newestVersion` or `supportedLevel` to simulate an older release.
-    package init(
-        cluster: ClusterDescription, node: NodeID, newestVersion: UInt8 = WireVersion.newest, supportedLevel: FeatureLevel = .newest
-    ) {
+    /// Pass a lower `supportedLevel` to simulate an older release.
+    package init(cluster: ClusterDescription, node: NodeID, supportedLevel: FeatureLevel = .newest) {
         invariant(cluster.node(node) != nil, "a node's frames carry the name that the cluster file gives it")
         self.node = node
-        self.newestVersion = newestVersion
         self.supportedLevel = supportedLevel
         let lines = [cluster.name] + cluster.history.originalRanges.map { "\($0.name): \($0.text)" }
         shards = Checksum.of(Array(lines.joined(separator: "\n").utf8))
@@ -63,23 +55,19 @@ package final class FrameCodec {
 
     // MARK: Versions
 
-    /// This node's hello, which each probe carries. Nil when simulating a release that knows only one wire version.
-    package var hello: Hello? {
-        guard newestVersion > WireVersion.first else { return nil }
-        return Hello(
-            newestVersion: newestVersion, supportedLevel: supportedLevel, cluster: clusterIdentity, shards: shards,
+    /// This node's hello, which each probe carries.
+    package var hello: Hello {
+        Hello(
+            newestVersion: WireVersion.newest, supportedLevel: supportedLevel, cluster: clusterIdentity, shards: shards,
             name: names[Int(node.rawValue)], mapEpoch: mapEpoch, mapIdentity: mapIdentity)
     }
 
-    /// Records the hello of a peer's probe. Nil means that the peer speaks version 3 only. Throws, and records nothing, if the sender
-    /// does not belong to this cluster.
-    package func heard(_ hello: Hello?, from peer: NodeID) throws(WireError) {
-        let place = Int(peer.rawValue)
-        guard let hello, newestVersion > WireVersion.first else { return peers[place] = Peer(isVersionKnown: true) }
+    /// Records the hello of a peer's probe. Throws, and records nothing, if the sender is of another cluster or too old a release.
+    package func heard(_ hello: Hello, from peer: NodeID) throws(WireError) {
         try check(hello, from: peer)
-        peers[place] = Peer(
-            version: min(newestVersion, max(WireVersion.first, hello.newestVersion)), isVersionKnown: true, hasSaidHello: true,
-            supportedLevel: hello.supportedLevel, mapEpoch: hello.mapEpoch, mapIdentity: hello.mapIdentity)
+        peers[Int(peer.rawValue)] = Peer(
+            version: min(WireVersion.newest, max(WireVersion.floor, hello.newestVersion)), hasSaidHello: true, mapEpoch: hello.mapEpoch,
+            mapIdentity: hello.mapIdentity)
     }
 
     /// Throws if the frame has a hello that `heard` would refuse. A version 3 header does not distinguish two clusters with the same name
@@ -91,35 +79,25 @@ package final class FrameCodec {
     private func check(_ hello: Hello, from peer: NodeID) throws(WireError) {
         guard hello.shards == shards, isOwn(hello.cluster), !hasForeignMap(hello) else { throw .foreignCluster }
         guard hello.name == names[Int(peer.rawValue)] else { throw .misnamedSender(peer) }
+        guard hello.supportedLevel >= .floor else { throw .oldRelease(peer, hello.supportedLevel) }
     }
 
     /// Goes back to writing version 3 until the peer's next hello, since it may now run another release. Its frames are still accepted.
-    package func reconnects(to peer: NodeID) {
-        peers[Int(peer.rawValue)].version = WireVersion.first
-        peers[Int(peer.rawValue)].isVersionKnown = false
-    }
+    package func reconnects(to peer: NodeID) { peers[Int(peer.rawValue)].version = WireVersion.first }
 
     /// Whether the version has been negotiated, so that `version(for:)` is the newest that both speak, and not just the initial one.
-    package func knowsVersion(of peer: NodeID) -> Bool { peers[Int(peer.rawValue)].isVersionKnown }
+    package func knowsVersion(of peer: NodeID) -> Bool { version(for: peer) > WireVersion.first }
 
     package func version(for peer: NodeID) -> UInt8 { peers[Int(peer.rawValue)].version }
 
-    /// The feature level that the peer has reported to this process.
-    package func supportedLevel(of peer: NodeID) -> FeatureLevel { peers[Int(peer.rawValue)].supportedLevel }
+    /// Whether this process has accepted a hello from the peer.
+    package func hasHello(from peer: NodeID) -> Bool { peers[Int(peer.rawValue)].hasSaidHello }
 
     /// The map epoch in the peer's last hello.
     package func mapEpoch(of peer: NodeID) -> UInt64 { peers[Int(peer.rawValue)].mapEpoch }
 
     /// The map identity in the peer's last hello. Nil before its first.
-    package func mapIdentity(of peer: NodeID) -> UInt64? {
-        peers[Int(peer.rawValue)].hasSaidHello ? peers[Int(peer.rawValue)].mapIdentity : nil
-    }
-
-    /// Whether the peer's running process is known to read Pub/Sub packets.
-    package func acceptsPubSubPackets(_ peer: NodeID) -> Bool { version(for: peer) > WireVersion.first && supportedLevel(of: peer) >= .v4 }
-
-    /// Whether the peer's last hello was from a release that has Pub/Sub, but not its packets.
-    package func needsPlainPublications(_ peer: NodeID) -> Bool { (FeatureLevel.v2..<FeatureLevel.v4).contains(supportedLevel(of: peer)) }
+    package func mapIdentity(of peer: NodeID) -> UInt64? { hasHello(from: peer) ? peers[Int(peer.rawValue)].mapIdentity : nil }
 
     /// Whether an identity may be this cluster's. Either identity is 0 while its node does not know of the cluster's bootstrap yet.
     private func isOwn(_ identity: UInt64) -> Bool { identity == 0 || clusterIdentity == 0 || identity == clusterIdentity }
@@ -165,7 +143,7 @@ package final class FrameCodec {
     /// Reads the header that the buffer begins with, which must be complete. Refuses a frame that is not for this node. On a stream, this
     /// happens before any memory is reserved for the payload.
     package func header(of buffer: ByteBuffer, frameByteCountMax: Int) throws(WireError) -> FrameHeader {
-        let header = try FrameHeader(peeking: buffer, newestVersion: newestVersion)
+        let header = try FrameHeader(peeking: buffer)
         let isFirst = header.version == WireVersion.first
         guard isFirst ? header.cluster == shards : isOwn(header.cluster) else { throw .foreignCluster }
         let place = Int(header.sender.rawValue)
@@ -184,15 +162,14 @@ package final class FrameCodec {
         guard checksum == header.checksum else { throw .checksum }
         buffer.moveReaderIndex(forwardBy: header.byteCount)
         guard let sections = buffer.readSlice(length: header.payloadByteCount) else { throw .truncated }
-        let place = Int(header.sender.rawValue)
-        return Frame(header, sections: sections, senderLevel: place < peers.count ? peers[place].supportedLevel : .v1)
+        return Frame(header, sections: sections)
     }
 
     /// The hello in the buffer's first frame, if that frame is addressed to this node, and comes from an unknown node of a cluster with the
     /// same name and shards. `header` refuses such a frame.
     package func helloOfUnknownSender(in buffer: ByteBuffer) -> Hello? {
         var buffer = buffer
-        guard let header = try? FrameHeader(peeking: buffer, newestVersion: newestVersion), header.receiver == node,
+        guard let header = try? FrameHeader(peeking: buffer), header.receiver == node,
             Int(header.sender.rawValue) >= names.count, let frame = try? readFrame(from: &buffer, header: header),
             let hello = try? frame.peekHello(), hello.shards == shards
         else { return nil }
@@ -201,7 +178,8 @@ package final class FrameCodec {
 
     /// Throws unless this node may accept the frame's messages from replicas and clients. Link messages are always accepted.
     package func checkHello(before frame: Frame) throws(WireError) {
-        guard frame.version == WireVersion.first || peers[Int(frame.sender.rawValue)].hasSaidHello else { throw .noHello(frame.sender) }
+        guard hasHello(from: frame.sender) else { throw .noHello(frame.sender) }
+        guard frame.version != WireVersion.retired else { throw .version(theirs: frame.version) }
     }
 
     /// Decodes a datagram, which holds exactly one frame.

@@ -5,19 +5,19 @@ import NIOCore
 package enum WireVersion {
     /// Every release speaks this version, and every connection begins with it.
     package static let first: UInt8 = 3
-    /// The first version whose heartbeat replies have the sync time. Its header is that of version 4.
-    static let syncTimes: UInt8 = 5
-    /// The first version whose heartbeats have the horizon, and whose queries identify their connection.
-    static let horizons: UInt8 = 5
-    package static let newest: UInt8 = syncTimes
+    /// Releases 0.2.0 and 0.3.0 speak this version. Only its link messages are read, so that a refusal can name the release.
+    static let retired: UInt8 = 4
+    /// The newest version of the release that has `FeatureLevel.floor`.
+    static let floor: UInt8 = 5
+    package static let newest: UInt8 = 5
 }
 
 /// The header of every frame, the same in a datagram and on a stream. Numbers are little-endian. Magic and version never move:
 ///
-///     version 3                                          version 4
+///     version 3                                          version 5
 ///     offset  size                                       offset  size
 ///          0     4  magic: "DCRE"                             0     4  magic
-///          4     1  3                                         4     1  4
+///          4     1  3                                         4     1  5
 ///          5     1  flags: 0; bit 0 is kept for               5     1  flags
 ///                   authentication
 ///          6     2  sender, by its place in the               6     2  sender's number
@@ -42,7 +42,7 @@ package struct FrameHeader: Hashable, Sendable {
     /// The hash of the sender's name. Only version 3 has it.
     let senderName: UInt32
     package let payloadByteCount: Int
-    /// In version 3 a checksum of the cluster's name and shards, in version 4 the cluster's identity.
+    /// In version 3 a checksum of the cluster's name and shards, in version 5 the cluster's identity.
     let cluster: UInt64
     let checksum: UInt64
 
@@ -54,12 +54,12 @@ package struct FrameHeader: Hashable, Sendable {
     package var frameByteCount: Int { byteCount + payloadByteCount }
 
     /// Reads the header, and leaves it in the buffer.
-    init(peeking buffer: ByteBuffer, newestVersion: UInt8) throws(WireError) {
+    init(peeking buffer: ByteBuffer) throws(WireError) {
         var rest = buffer
         guard let magic = rest.readInteger(endianness: .little, as: UInt32.self) else { throw .truncated }
         guard magic == Self.magic else { throw .notOurs }
         guard let version = rest.readInteger(as: UInt8.self) else { throw .truncated }
-        guard WireVersion.first...newestVersion ~= version else { throw .version(theirs: version, newest: newestVersion) }
+        guard WireVersion.first...WireVersion.newest ~= version else { throw .version(theirs: version) }
         guard let (flags, sender, receiver) = rest.readMultipleIntegers(endianness: .little, as: (UInt8, UInt16, UInt16).self)
         else { throw .truncated }
         guard flags == 0 else { throw .flags(flags) }

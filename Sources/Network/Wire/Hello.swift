@@ -1,8 +1,7 @@
 package import DecreePaxos
 import NIOCore
 
-/// A node's self-description, which follows the number in each probe. A node of release 0.1.0 sends zeros there, and skips whatever it
-/// receives there. Later versions may add fields after these.
+/// A node's self-description, which follows the number in each probe. Later versions may add fields after these.
 ///
 ///     newest version u8 (never 0), supported feature level u16, identity of the cluster u64 (0: not known yet),
 ///     checksum of the cluster's name and shards u64, hash of the sender's name u32, epoch of the sender's map u64,
@@ -17,7 +16,7 @@ package struct Hello: Hashable, Sendable {
     /// would answer from its own.
     package let shards: UInt64
     package let name: UInt32
-    /// 0 if the sender has no map, or is older than release 0.4.0.
+    /// 0 if the sender has no map.
     package private(set) var mapEpoch: UInt64
     /// 0 if the sender has not read the map's identity yet, or is older than release 0.8.0.
     package private(set) var mapIdentity: UInt64
@@ -43,7 +42,7 @@ package struct Hello: Hashable, Sendable {
         if mapIdentity != 0 { bytes.writeLittleEndian(mapIdentity) }
     }
 
-    /// Decodes a hello. Returns nil if there is none, because the sender knows only the first wire version.
+    /// Decodes a hello. Returns nil if there is none, as in a probe of release 0.1.0.
     static func read(from reader: inout BodyReader) throws(WireError) -> Hello? {
         guard reader.remaining >= byteCountMin else { return nil }
         let version: UInt8 = try reader.integer()

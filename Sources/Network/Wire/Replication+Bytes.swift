@@ -69,13 +69,13 @@ extension Heartbeat {
         lease.write(to: &bytes)
         lastAcknowledged.write(to: &bytes)
         // Without the horizon, the receiver would consider its table fresher than it is.
-        let probe = version >= WireVersion.horizons || horizon == chosenUpTo ? answeredProbe : nil
+        let probe = version > WireVersion.first || horizon == chosenUpTo ? answeredProbe : nil
         probe.writeOptional(to: &bytes)
         guard version > WireVersion.first else { return }
         bytes.writeFlags(quiescenceOffer != nil, storedByAll != nil)
         quiescenceOffer?.write(to: &bytes)
         storedByAll?.write(to: &bytes)
-        if version >= WireVersion.horizons { bytes.writeLittleEndian(UInt32(clamping: chosenUpTo.distance(to: horizon))) }
+        bytes.writeLittleEndian(UInt32(clamping: chosenUpTo.distance(to: horizon)))
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
@@ -91,7 +91,7 @@ extension Heartbeat {
             ballot: ballot, ballotFirstSlot: first, chosenUpTo: chosenUpTo, sentAt: sentAt, lease: lease, lastAcknowledged: acknowledged,
             answeredProbe: probe, quiescenceOffer: hasOffer ? try GroupTicket(from: &reader) : nil,
             storedByAll: hasStored ? try Slot(from: &reader) : nil,
-            horizon: reader.version >= WireVersion.horizons ? chosenUpTo.advanced(by: Int(try reader.integer(as: UInt32.self))) : .none)
+            horizon: reader.version > WireVersion.first ? chosenUpTo.advanced(by: Int(try reader.integer(as: UInt32.self))) : .none)
     }
 }
 
@@ -109,7 +109,7 @@ extension HeartbeatReply {
         bytes.writeLittleEndian(reach)
         bytes.writeFlags(isQuiescent, storedUpTo != nil)
         storedUpTo?.write(to: &bytes)
-        if version >= WireVersion.syncTimes { bytes.writeLittleEndian(UInt16(clamping: (syncTime?.nanoseconds ?? 0) / 1_000_000)) }
+        bytes.writeLittleEndian(UInt16(clamping: (syncTime?.nanoseconds ?? 0) / 1_000_000))
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
@@ -127,7 +127,7 @@ extension HeartbeatReply {
             ballot: ballot, sentAt: sentAt, acknowledgement: acknowledgement, chosenUpTo: chosenUpTo, appliedUpTo: appliedUpTo,
             probe: probe, hasFreeSpace: hasFreeSpace, supportedLevel: level, reach: reach, isQuiescent: isQuiescent,
             storedUpTo: hasStored ? try Slot(from: &reader) : nil,
-            syncTime: reader.version >= WireVersion.syncTimes ? .milliseconds(Int64(try reader.integer(as: UInt16.self))) : nil)
+            syncTime: reader.version > WireVersion.first ? .milliseconds(Int64(try reader.integer(as: UInt16.self))) : nil)
     }
 }
 

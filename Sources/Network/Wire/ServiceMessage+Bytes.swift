@@ -91,7 +91,7 @@ extension ServiceMessage {
         case .level(let level): bytes.writeLittleEndian(level)
         case .query(let token, let query, let connection):
             bytes.writeLittleEndian(token)
-            if version >= WireVersion.horizons {
+            if version > WireVersion.first {
                 bytes.writeFlag(connection != nil)
                 if let connection { bytes.writeLittleEndian(connection) }
             }
@@ -140,7 +140,7 @@ extension ServiceMessage {
         case .level: self = .level(try reader.integer())
         case .query:
             let token: UInt64 = try reader.integer()
-            let hasConnection = reader.version >= WireVersion.horizons ? try reader.flag() : false
+            let hasConnection = reader.version > WireVersion.first ? try reader.flag() : false
             let connection: UInt64? = hasConnection ? try reader.integer() : nil
             self = .query(token: token, try reader.rest("query", Query.init(bytes:)), connection: connection)
         case .answer: self = .answer(token: try reader.integer(), try reader.rest("outcome", Outcome.init(bytes:)))
@@ -149,9 +149,7 @@ extension ServiceMessage {
             let atLeast = try reader.number()
             let slot = try reader.number()
             let offset = try reader.number()
-            // Even two new nodes speak version 3 between a reconnect and the next hello, so use the level of the last hello. An older
-            // release refuses the snapshot by itself.
-            let level = reader.version > WireVersion.first ? try FeatureLevel(from: &reader) : reader.senderLevel
+            let level = try FeatureLevel(from: &reader)
             self = .snapshotWanted(
                 SnapshotRequest(
                     atLeast: atLeast, slot: slot, offset: offset, supportedLevel: level.rawValue, isFromWitness: kind == .logStartWanted))

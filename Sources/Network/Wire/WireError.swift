@@ -4,7 +4,7 @@ package import DecreePaxos
 package enum WireError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The bytes do not begin like a frame, so they belong to another protocol.
     case notOurs
-    case version(theirs: UInt8, newest: UInt8)
+    case version(theirs: UInt8)
     /// A flag that this version does not know. It asks for authentication, which this node does not have.
     case flags(UInt8)
     case foreignCluster
@@ -14,8 +14,9 @@ package enum WireError: Error, Hashable, Sendable, CustomStringConvertible {
     case misnamedSender(NodeID)
     /// The connection's certificate is that of another node.
     case uncertified(NodeID)
-    /// A frame of a newer version from a node that has not said hello to this process yet. So it is not known whether its cluster file has
-    /// the same shards. Its hello follows.
+    /// The sender supports only this feature level, which is below the floor.
+    case oldRelease(NodeID, FeatureLevel)
+    /// A message from a node that has not said hello to this process yet, so its release and its shards are unknown. Its hello follows.
     case noHello(NodeID)
     /// The frame is for another node. An address in the sender's cluster file leads here by mistake.
     case misaddressed(to: NodeID)
@@ -28,13 +29,14 @@ package enum WireError: Error, Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .notOurs: "not a frame of this protocol"
-        case .version(let theirs, let newest):
-            "protocol version \(theirs), where this node speaks versions \(WireVersion.first) to \(newest)"
+        case .version(let theirs):
+            "protocol version \(theirs), where this node speaks versions \(WireVersion.first) and \(WireVersion.newest)"
         case .flags(let flags): "flags \(flags), which this version does not know"
         case .foreignCluster: "a frame of another cluster, or of a node whose cluster file has other shards or keys"
         case .unknownSender(let node): "sender \(node) is not another node of this cluster"
         case .misnamedSender(let node): "sender \(node) has another name in this node's cluster file"
         case .uncertified(let node): "sender \(node) shows the certificate of somebody else"
+        case .oldRelease(let node, let level): FeatureLevel.refusal(of: "sender \(node)", running: level.release)
         case .noHello(let node): "sender \(node) has not said hello since this node started"
         case .misaddressed(let node): "a frame for \(node)"
         case .tooLarge(let byteCount): "a frame of \(byteCount) bytes"

@@ -27,14 +27,14 @@ extension Ballot: WireCoded {
     }
 }
 
-/// Wire version 3 does not carry the feature level. Its senders are assumed to support level 1.
+/// Wire version 3 does not carry the feature level. Its senders support the floor at least, or their hello was refused.
 extension FeatureLevel {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         if version > WireVersion.first { bytes.writeLittleEndian(rawValue) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
-        self = reader.version > WireVersion.first ? FeatureLevel(rawValue: try reader.integer()) : .v1
+        self = reader.version > WireVersion.first ? FeatureLevel(rawValue: try reader.integer()) : .floor
     }
 }
 

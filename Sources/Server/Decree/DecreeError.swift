@@ -35,7 +35,7 @@ public struct DecreeError: Error, Hashable, Sendable, CustomStringConvertible {
 
     init(_ failure: ServiceFailure) {
         switch failure {
-        case .noShardForKey(let text), .keysSpanShards(let text), .tooLarge(let text): self.init(.refused, text)
+        case .noShardForKey(let text), .tooLarge(let text): self.init(.refused, text)
         case .unavailable(let text), .busy(let text), .diskFull(let text), .replicaTooStale(let text): self.init(.unavailable, text)
         case .indeterminate(let text): self.init(.indeterminate, text)
         }

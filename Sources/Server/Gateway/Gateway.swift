@@ -64,8 +64,7 @@ package final class Gateway: LoopMember {
     package let scripts: ScriptRegistry
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
-    /// Exchanges Pub/Sub messages with other nodes. Only the gateway of the first event loop has one. If the node has none at all, it
-    /// broadcasts every message to all nodes, as older releases do.
+    /// Exchanges Pub/Sub messages with other nodes. Only the gateway of the first event loop has one.
     package var pubSub: PubSubExchange?
     /// Calls the completion of `stop` if no connection is left. It runs each time a connection closes, and is nil until `stop` has been
     /// called.
@@ -282,13 +281,12 @@ extension Gateway {
     }
 
     /// Returns the request's keys if the shard's leader has to run it like a script (as a procedure), and nil otherwise. This applies only
-    /// to certain costly commands. They need it if they are too large or too new for the shard's log. They also need it within a
+    /// to certain costly commands. They need it if they are too large for the shard's log. They also need it within a
     /// transaction, where many of them could stall every replica.
     func keysIfMustRunAsProcedure(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
         guard parsed.hasProcedureFallback, let operation = parsed.operation else { return nil }
-        let isKnownToGroup = service.featureLevel(of: operation.firstKey) >= operation.code.level
         let isSendable = operation.byteCount <= limits.commandBytesMax && !operation.needsProcedure
-        return isKnownToGroup && isSendable && !isInTransaction ? nil : operation.routedKeys.all
+        return isSendable && !isInTransaction ? nil : operation.routedKeys.all
     }
 }
 

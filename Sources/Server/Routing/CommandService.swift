@@ -27,9 +27,6 @@ package protocol CommandService: AnyObject {
     var transactionCounts: TransactionCounts { get }
     /// The commands that are waiting in this event loop's coordinator and shards, for `DECREE WAITS`.
     var waitingCommands: [WaitingCommand] { get }
-    /// Returns a feature level that the key's shard is known to have reached, or 0 if this node knows none. If `key` is nil, it returns the
-    /// level of the first shard.
-    func featureLevel(of key: [UInt8]?) -> UInt16
     /// Whether this node is known to keep its own copy of the data of the key's shard.
     func hasLocalTable(for key: [UInt8]) -> Bool
     var shardCount: Int { get }

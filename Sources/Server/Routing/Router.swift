@@ -39,9 +39,7 @@ extension NodeDescriber {
 }
 
 /// Routes every command of this node's clients to the shard that owns its keys. If the keys belong to several shards, the router's
-/// `Coordinator` runs the command as a transaction. Below feature level 3 there are no such transactions. The router then splits the
-/// command if its parts need not be atomic together (MGET, EXISTS, DEL), and refuses it otherwise (MSET). Confined to one thread, which it
-/// shares with the shards' executors.
+/// `Coordinator` runs the command as a transaction. Confined to one thread, which it shares with the shards' executors.
 ///
 /// A shard's *ordinal* is its index in `cluster.shards`. A *lane* is an index into `keyRangeExecutors`. A key's lane equals the ordinal of
 /// its shard, unless the key is still being merged into that shard (see `KeyRoutes`).
@@ -67,21 +65,24 @@ package final class Router: CommandService {
     private var reportsKeyChanges = false
     private let random: () -> UInt64
     private let nodeDescriber: any NodeDescriber
-    /// Runs the commands whose keys lie in several shards. Nil until `enableCoordinator` is called.
-    private var coordinator: Coordinator?
+    private let crossShardPort: any CrossShardPort
+    /// Runs the commands whose keys lie in several shards.
+    private lazy var coordinator = Coordinator(self, commandRunner: crossShardPort, clock: clock, coordinatorID: random())
+
     /// The most shards that `FLUSHALL` or `FLUSHDB` empties in one transaction, which has to lock the shards one after the other. In a
     /// larger cluster, a flush is atomic only within each shard.
     private static let atomicFlushShardsMax: Int = 64
 
     package init(
         cluster: ClusterDescription, shards: [any CommandExecutor], nodeDescriber: any NodeDescriber, random: @escaping () -> UInt64,
-        clock: RouterClock
+        clock: RouterClock, crossShardPort: any CrossShardPort
     ) {
         self.cluster = cluster
         keyToShardMap = cluster.keyOwners
         self.nodeDescriber = nodeDescriber
         self.random = random
         self.clock = clock
+        self.crossShardPort = crossShardPort
         keyRoutes = KeyRoutes(clock: clock)
         switchClusterMap(cluster, shards: shards)
     }
@@ -109,12 +110,7 @@ package final class Router: CommandService {
         keyToShardMap.ordinal(of: key).map { keyRoutes.executorIndex(of: key, ownerOrdinal: $0, isLocal: isLocal) }
     }
 
-    /// Creates the coordinator, so that commands with keys in several shards can run atomically.
-    package func enableCoordinator(with port: any CrossShardPort) {
-        coordinator = Coordinator(self, commandRunner: port, clock: clock, coordinatorID: random())
-    }
-
-    package var transactionCounts: TransactionCounts { coordinator?.transactionCounts ?? TransactionCounts() }
+    package var transactionCounts: TransactionCounts { coordinator.transactionCounts }
 
     package var waitingCommands: [WaitingCommand] {
         let inShards: [WaitingCommand] = cluster.shards.flatMap { shard in
@@ -124,7 +120,7 @@ package final class Router: CommandService {
                 return named
             }
         }
-        return (coordinator?.waitingCommands ?? []) + inShards
+        return coordinator.waitingCommands + inShards
     }
 
     func currentShardLayout() -> ShardLayout { ShardLayout(cluster, routes: keyRoutes.routes) }
@@ -169,9 +165,7 @@ package final class Router: CommandService {
         switch request {
         case .command(let command): return route(command, isLocal: false, connection, completion: completion)
         case .crossShardProcedure(let procedure):
-            executeAtCoordinator(.mutation(.procedure(procedure)), connection, completion) {
-                completion(.failed(.crossShardScriptUnsupported))
-            }
+            coordinator.execute(.mutation(.procedure(procedure)), of: connection, completion: completion)
         case .localReplicaQuery(let query): return route(.query(query), isLocal: true, connection, completion: completion)
         case .scan(let cursor, let count, let pattern, let isLocal, let kind, let database):
             func read(_ step: ScanPosition, count: Int, completion: @escaping (ServiceReply) -> Void) {
@@ -194,7 +188,7 @@ package final class Router: CommandService {
     }
 
     package func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID) {
-        guard commands.count > 1, let coordinator else { return executeWithoutBatching(commands, connection: connection) }
+        guard commands.count > 1 else { return executeWithoutBatching(commands, connection: connection) }
         CrossShardPipeline(commands, of: connection, self, coordinator).startReadyCommands()
     }
 
@@ -214,11 +208,6 @@ package final class Router: CommandService {
     }
 
     private var shardBoundaryKeys: [Key] { cluster.shards.map(\.keys.lower) + cluster.shards.compactMap(\.keys.upper) }
-
-    package func featureLevel(of key: [UInt8]?) -> UInt16 {
-        guard let key else { return keyRangeExecutors[0].featureLevel }
-        return executorIndex(of: key).map { keyRangeExecutors[$0].featureLevel } ?? 0
-    }
 
     package func hasLocalTable(for key: [UInt8]) -> Bool { executorIndex(of: key).map { keyRangeExecutors[$0].hasLocalTable } ?? false }
 
@@ -273,7 +262,7 @@ package final class Router: CommandService {
             if case .mutation(let mutation) = command, mutation.isClusterWide {
                 executeClusterWide(mutation, connection, completion: completion)
             } else if shardCount > 1, command.isTransactionOnAllKeys {
-                executeAtCoordinator(command, connection, completion) { completion(.failed(.allKeysTransactionUnsupported)) }
+                coordinator.execute(command, of: connection, completion: completion)
             } else {
                 // Other commands without keys, such as `SCAN`, normally have their own `ServiceRequest` case. If one still gets here, send
                 // it to the first shard.
@@ -291,21 +280,12 @@ package final class Router: CommandService {
             )
             .begin()
         }
-        guard shardCount > 1, let coordinator else { return inEachShard(completion) }
+        guard shardCount > 1 else { return inEachShard(completion) }
         if case .changeLibraries(let change) = mutation {
             return coordinator.changeLibraries(change, of: connection, by: inEachShard, completion: completion)
         }
         guard shardCount <= Self.atomicFlushShardsMax else { return inEachShard(completion) }
-        executeAtCoordinator(.mutation(mutation), connection, completion) { inEachShard(completion) }
-    }
-
-    private func executeAtCoordinator(
-        _ command: Command, _ connection: ConnectionID, _ completion: @escaping (ServiceReply) -> Void, orBelowLevel: @escaping () -> Void
-    ) {
-        guard let coordinator else { return orBelowLevel() }
-        coordinator.execute(command, of: connection) { reply in
-            if reply == .crossShardUnsupported { orBelowLevel() } else { completion(reply) }
-        }
+        coordinator.execute(.mutation(mutation), of: connection, completion: completion)
     }
 
     private func route(
@@ -321,9 +301,9 @@ package final class Router: CommandService {
             ordinals.append(lane)
         }
         if shardCount > 1, command.isTransactionOnAllKeys {
-            executeAtCoordinator(command, connection, completion) { completion(.failed(.allKeysTransactionUnsupported)) }
-        } else if let other = ordinals.firstIndex(where: { $0 != ordinals[0] }) {
-            executeAcrossShards(command, keys, ordinals, other: other, isLocal: isLocal, connection, completion: completion)
+            coordinator.execute(command, of: connection, completion: completion)
+        } else if ordinals.contains(where: { $0 != ordinals[0] }) {
+            executeAcrossShards(command, keys, ordinals, isLocal: isLocal, connection, completion: completion)
         } else {
             executeInShard(command, at: ordinals.first ?? 0, isLocal: isLocal, connection: connection, completion: completion)
             return ordinals.first.flatMap { $0 < shardCount ? $0 : nil }
@@ -331,27 +311,22 @@ package final class Router: CommandService {
         return nil
     }
 
-    /// Executes a command whose keys lie in several shards. `other` is the index in `keys` of a key whose shard differs from that of the
-    /// first key. An error message names those two keys.
     private func executeAcrossShards(
-        _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, _ connection: ConnectionID,
+        _ command: Command, _ keys: [Key], _ ordinals: [Int], isLocal: Bool, _ connection: ConnectionID,
         completion: @escaping (ServiceReply) -> Void
     ) {
         if case .query(.script) = command { return completion(.outcome(ScriptRead.needsEntry)) }
-        let cluster = cluster
         let executors = keyRangeExecutors
         if let wait = MultiShardBlockingWait(command, ordinals: ordinals) {
             return wait.execute(at: executors, clock: clock, completion: completion)
         }
-        let split = { FanOutCommand(command, keys: keys, ordinals: ordinals) }
         // Two kinds of read need no transaction, and are split by shard: `WATCH`, which need not begin at the same instant for all keys,
         // and a read after `READONLY`, which promises no consistency across shards.
         let isWatch: Bool = if case .query(.modifiedSlots) = command { true } else { false }
-        if isWatch || isLocal, let split = split() { return split.execute(at: executors, isLocal: isLocal, completion: completion) }
-        executeAtCoordinator(command, connection, completion) {
-            if let split = split() { return split.execute(at: executors, isLocal: false, completion: completion) }
-            completion(.failed(.crossShardUnsupported(keys[0], keys[other], in: cluster)))
+        if isWatch || isLocal, let split = FanOutCommand(command, keys: keys, ordinals: ordinals) {
+            return split.execute(at: executors, isLocal: isLocal, completion: completion)
         }
+        coordinator.execute(command, of: connection, completion: completion)
     }
 
     private func executeInShard(
@@ -408,8 +383,7 @@ package final class Router: CommandService {
         executor.execute(script, isLocal: false, connection: connection) {
             [hasMerges = cluster.history.hasMerges] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply else { return completion(reply) }
-            // If the cluster has ever merged shards, its feature level is high enough for the coordinator to find any key. So leave the
-            // command to the coordinator, without checking which keys have moved.
+            // After a merge, leave it to the coordinator to find the keys.
             guard !hasMerges else { return completion(.procedureNeedsOtherShard) }
             executor.execute(.query(.transfers), isLocal: false) { answer in
                 guard answer.decodedKeyTransfers?.willKeysStayInShard(named) == true else { return completion(reply) }

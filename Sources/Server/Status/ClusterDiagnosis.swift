@@ -396,12 +396,20 @@ package struct ClusterDiagnosis {
             findings.append(
                 ClusterFinding(
                     weight: .warning, text: "Not everything passes between \(Self.name(of: node)) and its peer: \(way).",
-                    advice: peer.path == "down" && document.transport.dropped["foreignCluster", default: 0] > 0
-                        ? "They may have other shards in their files. A new node needs those of DECREE CONFIG, including its added: line, or --join."
-                        : "The nodes can't tell why. Check that the peer port is open for UDP and TCP, in both directions. "
-                            + "If it is, the network may drop large packets: try ping -M do -s 1472, and lower the MTU if that fails."))
+                    advice: advice(forLinkTo: peer, from: document)))
         }
         return findings
+    }
+
+    private func advice(forLinkTo peer: StatusDocument.Peer, from document: StatusDocument) -> String {
+        let other = status.nodes.first { $0.name == peer.node }?.status
+        if case let refusals = [document, other].compactMap({ $0?.releaseRefusal }), refusals.count == 1 { return "\(refusals[0])." }
+        if peer.path == "down", document.transport.dropped["foreignCluster", default: 0] > 0 {
+            return
+                "They may have other shards in their files. A new node needs those of DECREE CONFIG, including its added: line, or --join."
+        }
+        return "The nodes can't tell why. Check that the peer port is open for UDP and TCP, in both directions. "
+            + "If it is, the network may drop large packets: try ping -M do -s 1472, and lower the MTU if that fails."
     }
 }
 

@@ -91,7 +91,6 @@ package enum NoticeText {
             case .changeInFlight: "another change of members is in progress"
             case .slotWindowIsFull: "too many slots are open: ask again"
             case .tooManyWitnesses: "the witnesses alone would be a majority"
-            case .levelIsTooLow: "some member runs an older release: upgrade all nodes first"
             }
         }
         func text(_ answer: ReplacementAnswer) -> String {

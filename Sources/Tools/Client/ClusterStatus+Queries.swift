@@ -7,8 +7,10 @@ import Synchronization
 
 /// Collects the status over the nodes' client ports.
 extension ClusterStatus {
-    /// Asks one node which nodes there are, and then asks each of them.
-    package static func gather(from access: NodeAccess, onFailure: (QueryError) -> Void = { _ in }) throws(ExitFailure) -> ClusterStatus {
+    /// Asks one node which nodes there are, and then asks each of them. Throws if one runs too old a release, unless `allowsOldReleases`.
+    package static func gather(
+        from access: NodeAccess, allowsOldReleases: Bool = false, onFailure: (QueryError) -> Void = { _ in }
+    ) throws(ExitFailure) -> ClusterStatus {
         let address: Address
         do {
             address = try Address(text: access.endpoint)
@@ -33,7 +35,9 @@ extension ClusterStatus {
             if entry?.advertised != .sameNode, client != address.description { own.via = address.description }
             return own
         }
-        return ClusterStatus(cluster: first.cluster, nodes: answers).withoutMisdirectedReplies
+        let status = ClusterStatus(cluster: first.cluster, nodes: answers).withoutMisdirectedReplies
+        if !allowsOldReleases { try status.requireSupportedReleases() }
+        return status
     }
 
     package static func gather(configurationPath: String, _ access: NodeAccess) throws(ExitFailure) -> ClusterStatus {
@@ -68,6 +72,11 @@ extension ClusterStatus {
     /// Names the cluster that a command uses, since the default endpoint may lead to a different one than the operator expects.
     package func title(_ access: NodeAccess) -> String {
         "cluster \(cluster) at \(access.endpoint.isEmpty ? nodes.first { $0.status != nil }?.client ?? "no address" : access.endpoint)"
+    }
+
+    /// Throws if a node that answers supports less than the floor of the feature levels.
+    package func requireSupportedReleases() throws(ExitFailure) {
+        if let refusal = releaseRefusal { throw .configuration(refusal) }
     }
 
     /// Throws if the nodes belong to two clusters. Otherwise a command would act on either one by chance.

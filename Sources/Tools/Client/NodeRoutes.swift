@@ -1,4 +1,3 @@
-import DecreePaxos
 package import DecreeRESP
 package import DecreeSharding
 package import DecreeStatus
@@ -140,9 +139,6 @@ package struct NodeRoutes: Sendable {
         let first = try client.status(seconds: endpointSeconds)
         guard entry.identity.fits(ClusterIdentity(first)) else { throw Self.mismatch(first, at: entry.endpoint) }
         guard first.node != target.name else { return Connection(client: client, status: first, way: .throughEndpoint) }
-        guard first.supportedFeatureLevel ?? 0 >= FeatureLevel.v4.rawValue else {
-            throw QueryError("\(first.node) at \(entry.endpoint) runs decree \(first.version), which can't relay: name an upgraded node")
-        }
         do throws(QueryError) {
             try client.relay(to: target.name, access, seconds: endpointSeconds)
             return Connection(client: client, status: try client.status(seconds: endpointSeconds), way: .throughEndpoint)

@@ -27,7 +27,7 @@ struct Status: ParsableCommand {
     func run() throws {
         let status: ClusterStatus =
             if let config { try .gather(configurationPath: config, connection.login.access(endpoint: "")) } else {
-                try .gather(from: connection.access)
+                try .gather(from: connection.access, allowsOldReleases: true)
             }
         StandardOutput.write(lines: json ? JSONText.of(status) + "\n" : advising(status.table(listsAll: all)))
         guard check, let worst = ClusterDiagnosis(status).findings(downSince: nil).first?.weight, worst != .passing else { return }

@@ -12,6 +12,7 @@ enum Goal: String, Sendable {
     case excuse = "a choice without an excused holder"
     case newLeader = "a new leader"
     case newMembers = "new members"
+    case floor = "the floor of the feature levels"
 
     func isReached(by turn: Turn, _ event: Event, from before: ReplicaState) -> Bool {
         let after = turn.state
@@ -27,6 +28,7 @@ enum Goal: String, Sendable {
         case .excuse: return event == .heartbeat && hasChosen && after.group.holders.count < before.group.holders.count
         case .newLeader: return after.group.isReadable && after.group.promised != before.group.status.readsUnder
         case .newMembers: return after.group.configuration != before.group.configuration
+        case .floor: return before.group.level < .floor && after.group.level == .floor
         }
     }
 }

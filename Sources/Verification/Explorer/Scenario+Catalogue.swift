@@ -7,7 +7,7 @@ extension Scenario {
         + [lease, leaseRestart, changingLeases, closedStream, quorumReads, newLeaderReads, handover] + [
             nodeLease, nodeLeaseLapse, nodeLeaseRestart, nodeLeaseAgain,
         ]
-        + [fewerMembers, newMembers, witness] + withMarks + withReadLeases
+        + [fewerMembers, newMembers, witness, floor] + withMarks + withReadLeases
 
     package static func named(_ name: String) -> Scenario? { all.first { $0.name == name } }
 
@@ -49,6 +49,11 @@ extension Scenario {
     static let slowDisks = Scenario(
         name: "slow-disks", summary: "n1 and n2 stand; every disk is slow",
         timeOutsMax: nobody, commandsMax: nobody, losesRefusals: true, opening: bothStand)
+
+    static let floor = Scenario(
+        name: "floor", summary: "the group begins at level 1; n1 leads and raises it, n2 stands; nothing reaches n3",
+        timeOutsMax: [0, 1, 0], commandsMax: nobody, heartbeatsMax: [1, 1, 0], disks: quick, level: .v1, deaf: [2], losesRefusals: true,
+        goals: [.floor], opening: leading)
 
     // MARK: Restarts
 

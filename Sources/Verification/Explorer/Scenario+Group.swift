@@ -18,9 +18,7 @@ extension Scenario {
 
     func streamsChanged(at node: Int) -> Input { .streamsChanged(with: streams[node].map { members[$0] }) }
 
-    var replicatedSettings: ReplicatedSettings {
-        ReplicatedSettings(level: hasMarks ? .v4 : nextMembers == nil ? .v1 : .v2, alpha: settings.alpha)
-    }
+    var replicatedSettings: ReplicatedSettings { ReplicatedSettings(level: level, alpha: settings.alpha) }
 
     private func incarnation(of node: NodeID) -> Incarnation {
         Incarnation(random: UInt64(node.rawValue), isWitness: witnesses.contains(Int(node.rawValue) - 1))

@@ -34,6 +34,8 @@ package struct Scenario: Sendable {
     /// Replicas without a vote in the first configuration.
     var learners: [Int] = []
     var witnesses: [Int] = []
+    /// The feature level at which the group begins.
+    var level: FeatureLevel = .floor
     /// The members to which each leader is asked to change, once.
     var nextMembers: [Int]?
     /// The times at which events may happen, on every replica's clock. With a single value, time stands still, and an event that waits for

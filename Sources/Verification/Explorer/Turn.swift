@@ -208,7 +208,7 @@ extension LedgerWrite {
 
 extension Envelope {
     /// Removes probes. The exploration does not cover the freshness of followers' tables, and only read leases need a reply's probe.
-    /// The replies also lose their feature level and reach, so the group never raises its level here.
+    /// The replies also lose their feature level and reach, so no group goes beyond the floor here.
     fileprivate func simplified(keepsProbe: Bool) -> Envelope {
         switch message {
         case .heartbeat(let message):

@@ -26,8 +26,9 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
     package enum Stream: UInt64 {
         case cluster = 1
         case limits, network, faults, play, releases, lastingCut, absence, speeds, judgement, members, transfers, lulls, witnesses
-        case maps, formerRelease, plan, programs, wholeNode, merges, readLeases, readSwitches, readModes, holderFaults, lastRelease
-        case replacement, badPages
+        case maps
+        case plan = 17, programs, wholeNode, merges, readLeases, readSwitches, readModes, holderFaults
+        case replacement = 26, badPages
     }
 
     package mutating func next() -> UInt64 { numbers.next() }

@@ -32,7 +32,7 @@ enum StandInNode {
     private static func status(ports: [UInt16], featureLevel: Int, replica: String) -> String {
         let nodes = zip(1..., ports).map { #"{"name": "dc\#($0)", "datacenter": "D\#($0)", "peer": "", "client": "127.0.0.1:\#($1)"}"# }
         return """
-            {"version": "0.3.0", "supportedFeatureLevel": \(featureLevel), "cluster": "demo", "node": "dc1", "datacenter": "D1", "processID": 1,
+            {"version": "0.\(featureLevel).0", "supportedFeatureLevel": \(featureLevel), "cluster": "demo", "node": "dc1", "datacenter": "D1", "processID": 1,
              "uptimeSeconds": 100, "clients": 0, "nodes": [\(nodes.joined(separator: ", "))], "peers": [],
              "shards": [{\(replica)\(replica.isEmpty ? "" : ",") "name": "all", "keys": "*", "role": "follower",
                "promised": {"round": 7, "node": "dc1"}, "chosenUpTo": 9, "appliedUpTo": 9, "lastSlot": 9, "incarnation": "1", "boot": 1,

@@ -11,7 +11,7 @@ enum Answer: Hashable, Sendable {
     /// A reply that this request should never get.
     case unexpected(String)
 
-    private static let definite = ["UNAVAILABLE", "NOSHARD", "BUSY", "CROSSSHARD"]
+    private static let definite = ["UNAVAILABLE", "NOSHARD", "BUSY"]
 
     init(_ reply: Reply, to request: Workload.Request) {
         if case .error(let text) = reply {

@@ -156,7 +156,7 @@ final class EncodingService: CommandService {
         case .command(.mutation(.procedure)): completion(.failed(.unavailable("no scripts")))
         case .command(let command): completion(reply(to: command))
         case .localReplicaQuery(let query): completion(reply(to: .query(query)))
-        case .crossShardProcedure: completion(.failed(.keysSpanShards("there is one shard")))
+        case .crossShardProcedure: completion(.failed(.unavailable("there is one shard")))
         case .scan(let cursor, let count, let pattern, _, let kind, let database):
             completion(reply(to: .query(.scan(after: cursor, count: count, pattern: pattern, kind: kind, in: database))))
         case .totalKeyCount: completion(reply(to: .query(.count)))
@@ -168,7 +168,6 @@ final class EncodingService: CommandService {
 
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void) { completion(.done) }
     func shardPlacement(of keys: [[UInt8]]) -> KeyPlacement { .oneShard }
-    func featureLevel(of key: [UInt8]?) -> UInt16 { .max }
     func hasLocalTable(for key: [UInt8]) -> Bool { true }
     func setKeyChangeReporting(_ isWanted: Bool) {}
     func statusJSON(completion: @escaping (String) -> Void) { completion("{}") }

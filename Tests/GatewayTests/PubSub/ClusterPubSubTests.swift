@@ -121,23 +121,6 @@ struct ClusterPubSubTests {
         #expect(try network[1].ask("PUBSUB", "CHANNELS").hasPrefix("*1000\r\n"))
     }
 
-    @Test func olderNodeGetsMessagesAndAfterUpgradeSubscriberCounts() throws {
-        let network = try PubSubNetwork()
-        network.olderNodes = [2]
-        let clients = try (0..<3).map { try network.subscriber(at: $0, "SUBSCRIBE", "news") }
-        network.run(milliseconds: 100)
-        #expect(try network[0].ask("PUBLISH", "news", "a") == ":2\r\n")
-        network.run(milliseconds: 1000)
-        for client in clients { #expect(try client.payloads() == ["a"]) }
-        try network.start(2)
-        network.reportStreams()
-        network.olderNodes = []
-        let upgraded = try network.subscriber(at: 2, "SUBSCRIBE", "news")
-        network.run(milliseconds: 1000)
-        for node in 0..<3 { #expect(try network.count(of: "news", at: node) == 3) }
-        #expect(try upgraded.payloads() == [])
-    }
-
     @Test func damagedPacketsNeverTrap() throws {
         let network = try PubSubNetwork(count: 2)
         let client = try network.subscriber(at: 0, "PSUBSCRIBE", "n*")

@@ -14,7 +14,6 @@ final class PubSubNetwork {
     var random: SplitMix64
     /// The probability, in thousandths, of each of loss, duplication and a long delay.
     var faultsPerMille = 0
-    var olderNodes: Set<Int> = []
     var cuts: Set<Set<Int>> = []
     private(set) var sent: [(message: Broadcast, from: Int, to: Int)] = []
     private var inFlight: [(message: Broadcast, from: Int, to: Int, due: Int)] = []
@@ -50,7 +49,6 @@ final class PubSubNetwork {
         client.channel.embeddedEventLoop.advanceTime(by: .seconds(Int64(1 + random.number(below: 1000 as Int))))
         client.gateway.pubSub = PubSubExchange(
             client.gateway, ownNodeID: Self.id(node), ownProcessID: random.next(), limits: limits,
-            peerRunsOlderRelease: { [unowned self] in olderNodes.contains(Int($0.rawValue) - 1) },
             send: { [unowned self] in send($0, from: node, to: Int($1.rawValue) - 1) })
         client.gateway.pubSub?.setPeers(nodes: nodes.indices.map(Self.id))
         nodes[node] = client
@@ -95,7 +93,6 @@ final class PubSubNetwork {
     private func isFaulty() -> Bool { random.number(below: 1000 as Int) < faultsPerMille }
 
     private func send(_ message: Broadcast, from: Int, to: Int) {
-        if case .pubSub = message, olderNodes.contains(to) || olderNodes.contains(from) { return }
         sent.append((message, from, to))
         for _ in 0..<(isFaulty() ? 2 : 1) where !isFaulty() {
             let delay: Int = isFaulty() ? random.number(below: 2000) : 0

@@ -37,8 +37,7 @@ extension Group {
             case .bootstrapped: chosen.activeMembers
             case .notMember: []
             }
-        let supported = settings.supportedLevel
-        let level = stage == .ready ? FirstLevels.announced(firstLevel: chosen.firstLevel, supported: supported) : supported
+        let level = stage == .ready ? max(chosen.firstLevel, .floor) : settings.supportedLevel
         let message = Introduction(
             stage: stage, members: members, origin: bootstrap.origin, supportedLevel: level,
             rememberedVotes: peers.rememberedVotes(of: node), wantsAnswer: wantsAnswer)
@@ -94,7 +93,7 @@ extension Group {
             stage == .bootstrapped ? [ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: genesis))] : []
         for configuration in first { chosen.add(configuration) }
         var firstSettings: [ChosenSettings] = []
-        if stage == .ready, let level = bootstrap.firstLevels.common(to: genesis), level > .v1 {
+        if stage == .ready, let level = bootstrap.firstLevels.common(to: genesis) {
             chosen.firstLevel = min(level, settings.supportedLevel)
             firstSettings = [ChosenSettings(slot: .none, settings: ReplicatedSettings(level: chosen.firstLevel, alpha: settings.alpha))]
         }

@@ -29,8 +29,7 @@ extension Group {
         if now >= diskProbeDueAt { write(promise: promised, now, &output) }
     }
 
-    /// Whether this leader's disk is slow, and the follower's is at least three times as fast. False for a follower that reports no sync
-    /// time: it runs an older release, which would hand leadership back.
+    /// Whether this leader's disk is slow, and the follower's is at least three times as fast.
     func hasFasterDisk(_ follower: Follower) -> Bool {
         guard let own = disk.slowTime, disk.suspectedSince != nil, let other = follower.syncTime else { return false }
         return other * 3 <= own

@@ -3,7 +3,7 @@ import DecreeInvariants
 /// Lets followers learn that a slot is chosen before the leader does (docs/internals/distance.md, "Early learning").
 extension Group {
     /// Whether the leader may mark slots and grant read leases. Both rely on the voters of a single configuration.
-    var mayMarkOrGrantReads: Bool { isReadable && level >= .v4 && !isChangeInFlight }
+    var mayMarkOrGrantReads: Bool { isReadable && level >= .floor && !isChangeInFlight }
 
     /// No replica treats a slot above this one as chosen, as long as this replica holds the leader's lease or a read lease.
     package var horizon: Slot { max(chosenUpTo, leadership?.markedUpTo ?? (acceptor.lease == nil ? .none : acceptor.upTo)) }

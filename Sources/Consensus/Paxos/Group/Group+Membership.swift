@@ -48,10 +48,11 @@ extension Group {
         propose([.settings(ReplicatedSettings(level: target, alpha: settings.alpha))], now, &output)
     }
 
-    /// A higher feature level that every member supports, if any. The first members reported theirs during the bootstrap, and need not
-    /// answer again.
+    /// A higher feature level that every member supports, if any. No member need answer for the floor, since older programs are refused.
+    /// Nor for the level that the first members reported during the bootstrap.
     func nextLevel(_ now: Instant) -> FeatureLevel? {
-        if level < chosen.firstLevel, chosen.newest?.number == 1 { return chosen.firstLevel }
+        let certain = max(.floor, chosen.newest?.number == 1 ? chosen.firstLevel : .floor)
+        if level < certain { return certain }
         guard leadership?.isStable == true, let supported = leadership?.levelSupportedByAll(at: now, settings) else { return nil }
         return supported > level ? supported : nil
     }
@@ -62,10 +63,7 @@ extension Group {
         guard let current = leadership, current.isStable else { return .refused(.doesNotLead) }
         guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNotOtherMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
-        // A group that an earlier release created with witnesses may have lost a member before it could raise its level.
-        let supported = hasWitnesses ? max(level, .v2) : level
-        guard newcomer.level >= supported else { return .refused(.isTooOld(for: supported)) }
-        if newcomer.memberID.incarnation.isWitness, supported < .v2 { return .refused(.levelIsTooLow) }
+        guard newcomer.level >= level else { return .refused(.isTooOld(for: level)) }
         // The lost incarnation loses its vote immediately. Otherwise no replica could make up for that vote while the learner catches up.
         let next = newest.next(with: Configuration.Member(newcomer.memberID, isVoter: false))
         // Every quorum has to include a full replica, both while the newcomer is a learner and once it votes.
@@ -73,7 +71,7 @@ extension Group {
         // This keeps a live member from being replaced by mistake. Silence does not prove that it is dead, and safety does not depend on
         // it.
         guard current.silence(of: current.follower(at: node), at: now) > settings.peerTimeout else { return .refused(.mayBeAlive) }
-        guard !isChangeInFlight else { return .refused(.changeInFlight) }
+        guard level >= .floor, !isChangeInFlight else { return .refused(.changeInFlight) }
         guard proposalCapacity > 0 else { return .refused(.slotWindowIsFull) }
         propose([.configuration(next)], now, &output)
         return .proposed(newcomer.memberID.incarnation)
@@ -92,7 +90,7 @@ extension Group {
 
     private func refusal(ofMembers nodes: [NodeID]) -> ReplacementRefusal? {
         guard leadership?.isStable == true, let newest = chosen.newest else { return .doesNotLead }
-        guard level >= .v2 else { return .levelIsTooLow }
+        guard level >= .floor else { return .changeInFlight }
         let missing = nodes.filter { newest.member($0) == nil }
         let newcomers = missing.compactMap { peers.newcomer(at: $0) }
         guard newcomers.count == missing.count else { return .hasNoNewcomer }

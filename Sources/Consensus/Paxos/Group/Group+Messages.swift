@@ -67,7 +67,6 @@ extension Group {
     /// Whether the sender's messages count. They do once it has answered the handshake, and all other peers have answered or timed out.
     private mutating func hasFinishedHandshake(with sender: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
         guard handshake.isRequired else { return true }
-        if level == .v1 { peers.markAnswered(sender) }
         guard peers[sender]?.hasAnswered == false else { return handshake.hasFinished(with: peers, at: now) }
         introduce(to: sender, wantsAnswer: true, &output)
         return false
@@ -93,7 +92,7 @@ extension Group {
         if !isBootstrapped { peers.include([sender.node]) }
         guard let known = peers[sender.node] else { return false }
         if envelope.to.boot == identity.boot {
-            if message.rememberedVotes != nil || level == .v1 { peers.markAnswered(sender.node) }
+            if message.rememberedVotes != nil { peers.markAnswered(sender.node) }
         } else if handshake.isRequired, !message.wantsAnswer, known.pendingBoot == .unknown {
             introduce(to: sender.node, wantsAnswer: false, &output)
         }

@@ -12,7 +12,7 @@ extension Group {
 
     /// Whether the follower should have a read lease once it keeps up. It needs streams, or it could not receive large entries.
     func shouldHoldLease(_ follower: Follower) -> Bool {
-        settings.reads == .everywhere && level >= .v4 && canLead(follower) && streams.contains(follower.node) && !hasSlowerDisk(follower)
+        settings.reads == .everywhere && canLead(follower) && streams.contains(follower.node) && !hasSlowerDisk(follower)
     }
 
     mutating func renewReadLease(at index: Int, answering reply: HeartbeatReply, _ now: Instant, _ output: inout Output) {

@@ -106,9 +106,9 @@ package struct Introduction: Hashable, Sendable {
     /// Only members with the same origin bootstrap together.
     package let origin: Origin
     /// The highest feature level that the sender supports. A group does not add a replica that can't apply its log. A sender in the `ready`
-    /// stage reports the result of `FirstLevels.announced`.
+    /// stage reports the level of all first members.
     package let supportedLevel: FeatureLevel
-    /// What the sender remembers of the receiver. Nil from release 0.1.0, and on a link that uses that release's wire version.
+    /// What the sender remembers of the receiver. Nil before the link's hellos: wire version 3 can't carry it.
     package let rememberedVotes: RememberedVotes?
     /// False only in an answer. An answer shows that its sender has received a message from the receiver.
     package let wantsAnswer: Bool

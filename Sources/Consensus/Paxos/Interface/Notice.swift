@@ -66,8 +66,6 @@ package enum ReplacementRefusal: Hashable, Sendable {
     case changeInFlight
     /// The window of open slots is full. Retry later.
     case slotWindowIsFull
-    /// The group's feature level is too low, since some member runs an older release.
-    case levelIsTooLow
     /// The witnesses alone would be a quorum.
     case tooManyWitnesses
 }

@@ -160,8 +160,6 @@ struct Bootstrap: Hashable, Sendable {
     }
 
     mutating func receive(_ message: Introduction, from sender: ReplicaIdentity, configuration: UInt64, _ output: inout Output) -> Action? {
-        // An older release would treat a witness as a full replica.
-        guard !identity.incarnation.isWitness || message.supportedLevel >= .v2 else { return nil }
         // Only replicas with the same origin bootstrap together. Once a group exists, its log or a snapshot brings what a replica lacks.
         if stage.isBeforeBootstrap, message.stage.isBeforeBootstrap, message.origin != origin {
             if withOtherOrigin.appendIfAbsent(sender.node) { output.notices.append(.differsInOrigin(sender.node)) }

@@ -8,24 +8,22 @@ struct FirstLevels: Hashable, Sendable {
 
     var nodes: [NodeID] { levels.keys.map(\.node).sorted() }
 
-    /// The level that a replica in the `ready` stage announces. Level 4 and above is announced on behalf of all first members, since they
-    /// may not all reach each other. Earlier releases announce only their own level.
-    static func announced(firstLevel: FeatureLevel, supported: FeatureLevel) -> FeatureLevel { max(firstLevel, min(supported, .v3)) }
-
+    /// A replica in the `ready` stage reports the level of all first members, since they may not all reach each other.
     mutating func learn(from message: Introduction, of sender: ReplicaIdentity) {
-        // Every link starts with the wire version of release 0.1.0, which carries no level. Only that release's boots lack a random number.
-        guard message.rememberedVotes != nil || !sender.boot.hasNumber else { return }
-        let isOfAll = message.stage == .ready && message.supportedLevel >= .v4
-        for memberID in isOfAll ? message.members.map(\.memberID) : [sender.memberID]
-        where levels[memberID] ?? .v1 <= message.supportedLevel {
+        // Every link starts with wire version 3, which carries no level.
+        guard message.rememberedVotes != nil else { return }
+        // A replica that became ready under an earlier release may have stored less.
+        let level = max(message.supportedLevel, .floor)
+        for memberID in message.stage == .ready ? message.members.map(\.memberID) : [sender.memberID]
+        where levels[memberID] ?? .floor <= level {
             levels = levels.filter { $0.key.node != memberID.node }
-            levels[memberID] = message.supportedLevel
+            levels[memberID] = level
         }
     }
 
     /// The highest level that all these members support. Nil while that is unknown.
     func common(to members: [Configuration.Member]) -> FeatureLevel? {
         let known = members.compactMap { levels[$0.memberID] }
-        return known.count == members.count || known.contains(.v1) ? known.min() : nil
+        return known.count == members.count ? known.min() : nil
     }
 }

@@ -21,7 +21,7 @@ struct Follower: Hashable, Sendable {
     private(set) var hasFreeSpace = true
     /// The last `HeartbeatReply.syncTime`. Nil if the follower never reported one.
     private(set) var syncTime: TimeSpan?
-    private(set) var supportedLevel = FeatureLevel.v1
+    private(set) var supportedLevel = FeatureLevel.floor
     /// The last `HeartbeatReply.reach`. 0 if the follower never reported one.
     private(set) var reach = 0
     /// Since when the follower has reached more voters than the leader.

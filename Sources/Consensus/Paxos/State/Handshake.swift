@@ -16,7 +16,7 @@ struct Handshake: Hashable, Sendable {
         self.timesOutAt = timesOutAt
     }
 
-    /// False for release 0.1.0, whose boots have no random number, and which accepts its peers' boots without a handshake.
+    /// False for a boot without a random number, with which the explorer leaves the handshake out.
     var isRequired: Bool { boot.hasNumber }
 
     /// Whether every peer has said what it remembers of this replica, or the wait has timed out.

@@ -94,7 +94,7 @@ struct Peers: Hashable, Sendable {
 
     // MARK: Starts
 
-    /// Whether a message comes from the remembered boot. Boots of release 0.1.0 need no handshake: the newest one counts.
+    /// Whether a message comes from the remembered boot. Among boots without a random number, the newest counts.
     mutating func admit(_ sender: ReplicaIdentity) -> Bool {
         guard let index = index(of: sender.node) else { return false }
         let isSameIncarnation = all[index].incarnation == sender.incarnation
@@ -121,7 +121,7 @@ struct Peers: Hashable, Sendable {
 
     mutating func markAnswered(_ node: NodeID) { if let index = index(of: node), !all[index].hasAnswered { all[index].hasAnswered = true } }
 
-    /// Returns what to store with the promise. Nil for a replaced incarnation, for release 0.1.0, and if a higher ballot is known.
+    /// Returns what to store with the promise. Nil for a replaced incarnation, for a boot without a random number, and if a higher ballot is known.
     mutating func note(promised ballot: Ballot, of memberID: MemberID) -> PeerMemory? {
         guard let index = index(of: memberID), ballot > all[index].promised else { return nil }
         all[index].promised = ballot

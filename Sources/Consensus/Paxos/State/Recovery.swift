@@ -20,14 +20,12 @@ struct Recovery {
         // The configuration that governs a slot is known only up to here.
         let window = chosen.upTo.advanced(by: chosen.alpha)
         let recovered = Self.highestAccepted(in: reported.flatMap { $0 } + log.rows(from: next), above: chosen.upTo)
-        var level = chosen.level
         for row in recovered where row.slot <= window {
-            if case .settings(let settings) = row.entry.content { level = max(level, settings.level) }
             while next < row.slot { append(.noOperation) }
             // A value that may have been chosen keeps its stamp. The entries before it were proposed under its ballot, or recovered by a
             // leader that knew it, so their stamps are not later. If a stamp would decrease, the value was not chosen, and may be changed.
             stamp = max(stamp, row.entry.stamp)
-            append(level < .v3 && Self.wasNeverSent(row, chosen) ? .noOperation : row.entry.content)
+            append(row.entry.content)
         }
         if recovered.last.map({ $0.slot < window }) ?? true { ownEntry = next }
         while next <= ownEntry ?? window { append(.noOperation) }
@@ -52,13 +50,5 @@ struct Recovery {
             }
         }
         return highest
-    }
-
-    /// True for a command that release 0.2.0 proposed although it was too large for that release's messages. Only its proposer accepted it,
-    /// so it was not chosen unless one vote is a quorum. The size limit is a fact about that release, not a setting. Later releases propose
-    /// such a command only after the entry that raised the feature level.
-    private static func wasNeverSent(_ row: SlottedEntry, _ chosen: ChosenPrefix) -> Bool {
-        guard case .command(let command) = row.entry.content, command.count > 16 << 20 else { return false }
-        return chosen.governing(row.slot).quorum > 1
     }
 }

@@ -5,39 +5,20 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
 
     package init(rawValue: UInt16) { self.rawValue = rawValue }
 
-    /// The features of release 0.1.0. This is the level of a group whose log has not set one.
+    /// The level of a group whose log has not set one: a new group, or one of release 0.1.0.
     package static let v1 = FeatureLevel(rawValue: 1)
-    /// The group keeps its settings in its log.
-    package static let v2 = FeatureLevel(rawValue: 2)
-    /// What release 0.3.0 adds: docs/internals/versions.md has the list.
-    package static let v3 = FeatureLevel(rawValue: 3)
-    /// What release 0.4.0 adds.
-    package static let v4 = FeatureLevel(rawValue: 4)
-    /// What release 0.5.0 adds.
-    package static let v5 = FeatureLevel(rawValue: 5)
-    /// What release 0.6.0 adds: snapshots of table version 21.
-    package static let v6 = FeatureLevel(rawValue: 6)
     /// What release 0.7.0 adds.
     package static let v7 = FeatureLevel(rawValue: 7)
     /// What release 0.8.0 adds: snapshots of table version 25.
     package static let v8 = FeatureLevel(rawValue: 8)
 
+    /// The level of the last release. A node refuses peers that support less, and a group takes no commands before it has reached it.
+    package static let floor: FeatureLevel = v7
     /// The highest level that this program supports.
     package static let newest: FeatureLevel = v8
 
     /// The oldest release that supports this level. The result is not reliable for a level above `newest`.
-    package var release: String {
-        switch self {
-        case ...FeatureLevel.v1: "0.1.0"
-        case .v2: "0.2.0"
-        case .v3: "0.3.0"
-        case .v4: "0.4.0"
-        case .v5: "0.5.0"
-        case .v6: "0.6.0"
-        case .v7: "0.7.0"
-        default: "0.8.0"
-        }
-    }
+    package var release: String { "0.\(max(1, min(self, .newest).rawValue)).0" }
 
     package static func < (left: FeatureLevel, right: FeatureLevel) -> Bool { left.rawValue < right.rawValue }
 

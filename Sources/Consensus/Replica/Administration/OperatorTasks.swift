@@ -89,7 +89,7 @@ final class OperatorTasks {
 
     private var refusalIfCannotMoveKeys: AdministrationReply? {
         guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
-        return replica.status.level >= .v3 ? nil : AdministrationReply(.levelIsTooLow)
+        return replica.status.level >= .floor ? nil : AdministrationReply(.changeInFlight)
     }
 
     private func changeMembers(_ input: Input) -> AdministrationReply {

@@ -46,7 +46,6 @@ package enum AdministrationReply: Hashable, Sendable {
             case .changeInFlight: .busy("another change of members, or an upgrade of the group, is under way; try again")
             case .tooManyWitnesses: .error("the witnesses alone would be a majority: the shard needs another full replica first")
             case .slotWindowIsFull: .busy("too many slots are open; try again")
-            case .levelIsTooLow: .busy("not every node runs this release yet, or the shard's leader has not heard so; try again")
             }
     }
 }

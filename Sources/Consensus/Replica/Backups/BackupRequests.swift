@@ -82,7 +82,7 @@ final class BackupRequests {
     /// Finds the slot at which the log ends. A follower asks its leader on the backup's behalf, since the leader's port for clients may be
     /// full or out of the backup's reach.
     func findLogEnd(through clients: any ClientPort, completion: @escaping (AdministrationReply) -> Void) {
-        guard replica.status.leads == nil, replica.status.leader != nil, replica.status.level >= .v3 else {
+        guard replica.status.leads == nil, replica.status.leader != nil else {
             return findLogEnd(completion: completion)
         }
         clients.execute(.query(.logEnd), of: .nodeInternal) { reply in

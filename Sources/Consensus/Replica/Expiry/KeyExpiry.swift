@@ -60,8 +60,6 @@ final class KeyExpiry {
     private var clock = GroupClock()
     private var leaderState = LeaderExpiryState()
     private var lastClientRequestAt: Instant = .zero
-    /// The group's feature level as of the last `tick`.
-    private var featureLevel: FeatureLevel = .v2
     private var hasWarnedOfClockAheadOfWall: Bool = false
     var onProblem: (ShardProblem) -> Void = { _ in }
 
@@ -157,10 +155,9 @@ final class KeyExpiry {
     /// Does the leader's periodic work when it is due: slews the group clock towards the quorum's wall clocks, and asks the table for
     /// expired keys.
     func tick(
-        under ballot: Ballot, at level: FeatureLevel, roundTripIfDistant farRoundTrip: @autoclosure () -> TimeSpan?,
+        under ballot: Ballot, roundTripIfDistant farRoundTrip: @autoclosure () -> TimeSpan?,
         electorate: () -> TableHashVoters?
     ) {
-        self.featureLevel = level
         let isNew = leaderState.ballot != ballot
         if isNew { leaderState = LeaderExpiryState(ballot: ballot) }
         let now = timing.now
@@ -236,13 +233,12 @@ final class KeyExpiry {
 
     /// Writes the group clock's time into a command whose effect depends on it, such as one that sets a TTL. Returns false if this leader
     /// has not learned the time yet.
-    func tryAddGroupClockTime(to command: inout [UInt8], at level: FeatureLevel) -> Bool {
-        guard level >= .v2 else { return true }
+    func tryAddGroupClockTime(to command: inout [UInt8]) -> Bool {
         let needsTime = SessionCommand.needsTime(command)
         guard needsTime || leaderState.nextKeyExpiryTime != nil else { return true }
         guard let groupClockTime else { return !needsTime }
         if SessionCommand.isClockReset(command), !tryAddQuorumWallTime(to: &command) { return false }
-        if needsTime { Corrections.apply(to: &command, atLevel: level.rawValue) }
+        if needsTime { Corrections.apply(to: &command) }
         writeGroupClockTime(groupClockTime, into: &command)
         return true
     }
@@ -272,12 +268,12 @@ final class KeyExpiry {
     /// Whether this replica can tell which keys have expired, as it must to answer reads: its group clock is set, or no key has a TTL. The
     /// newest time in the log is no substitute, since by that time a key that expired while all nodes were down would still exist. A new
     /// leader sets its clock soon.
-    func canJudgeExpiryForReads(at level: FeatureLevel) -> Bool { clock.isTimeKnown || level < .v2 || leaderState.nextKeyExpiryTime == nil }
+    var canJudgeExpiryForReads: Bool { clock.isTimeKnown || leaderState.nextKeyExpiryTime == nil }
 
     /// Whether this replica knows the time well enough to answer this query. A query that reads rows for a transaction across shards always
     /// needs the group clock, even if no key has a TTL yet: the transaction's coordinator computes new expiry times from it.
-    func canJudgeExpiry(for query: Query, at level: FeatureLevel) -> Bool {
-        guard case .part(let part) = query, part.wantsRows else { return canJudgeExpiryForReads(at: level) }
+    func canJudgeExpiry(for query: Query) -> Bool {
+        guard case .part(let part) = query, part.wantsRows else { return canJudgeExpiryForReads }
         return clock.isTimeKnown
     }
 
@@ -307,7 +303,7 @@ final class KeyExpiry {
     /// Proposes the removal of these keys, and returns how many entries that takes.
     @discardableResult private func proposeRemoval(of keys: [Key], at time: UInt64) -> Int {
         leaderState.newestProposedClockTime = max(leaderState.newestProposedClockTime, time)
-        let commands = limits.removalCommands(ofExpiredKeys: keys, at: time, level: featureLevel)
+        let commands = limits.removalCommands(ofExpiredKeys: keys, at: time)
         for command in commands { proposals.addInternalCommand(command, of: node) }
         timing.scheduleEndOfIteration()
         return commands.count

@@ -12,11 +12,11 @@ extension ShardLimits {
         // A read that goes through the log, as between a pipeline's writes, gets the same size limit as other reads. Subtracting one byte
         // marks a read from a node without a table. The replicas then know that they have to compute the answer for that node, even if that
         // takes long.
-        let isRead = level >= .v5 && SessionCommand.isReadOnly(command)
+        let isRead = SessionCommand.isReadOnly(command)
         let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : isRead ? remoteReadAnswerBytesMax - 1 : remoteWriteAnswerBytesMax
         // Give reads a low work limit, to waste little: a read that exceeds it is run again from the start on another thread, and every
         // replica has then done the work up to the limit for nothing.
-        let workMax = isRead && level >= .v6 ? longCommandStepWorkUnitsMax / 2 + 1 : workUnitsPerLogEntryMax
+        let workMax = isRead ? longCommandStepWorkUnitsMax / 2 + 1 : workUnitsPerLogEntryMax
         SessionCommand.add(
             answerBytesMax: UInt32(clamping: bytesMax), workMax: workMax, rules: EntryRules(level: level.rawValue), to: &command)
     }
@@ -29,26 +29,15 @@ extension ShardLimits {
         byteCount <= loggedOutcomeBytesMax * (areReplicasNearby ? 32 : 1)
     }
 
-    /// Whether every replica can receive and decode this entry. The sending node checks most commands, but the leader has to check again:
-    /// entries with a script's writes, and proposals from older releases, have not been checked.
-    func allowsProposal(_ proposal: [UInt8], at level: FeatureLevel) -> Bool {
-        allowsCommand(encodedByteCount: proposal.count)
-            && (level >= .v3 || proposal.count <= Self.legacyEncodedCommandBytesMax && !SessionCommand.hasLongKey(proposal))
-    }
-
     /// Returns the commands that remove these expired keys, several if one would be too large. Without keys it returns one command, which
     /// only carries `time` into the log.
-    func removalCommands(ofExpiredKeys keys: [[UInt8]], at time: UInt64, level: FeatureLevel) -> [[UInt8]] {
-        // Below feature level 3, the encoding limits the length of a command's first key. So put the empty key in front of a long one. That
-        // is harmless, since the command removes only keys that have expired.
-        let isFirstLong = keys.first.map { $0.count > SessionCommand.keyBytesMax } ?? false
-        let mutation = Mutation.removeExpired(keys: isFirstLong ? [[]] + keys : keys, skipsUsed: level >= .v4)
+    func removalCommands(ofExpiredKeys keys: [[UInt8]], at time: UInt64) -> [[UInt8]] {
         let command = SessionCommand(
-            session: .none, sequence: 0, answeredBelow: 0, mutation: mutation, time: time,
-            workMax: level >= .v3 ? longCommandStepWorkUnitsMax : nil
+            session: .none, sequence: 0, answeredBelow: 0, mutation: .removeExpired(keys: keys, skipsUsed: true), time: time,
+            workMax: longCommandStepWorkUnitsMax
         ).bytes
-        guard keys.count > 1, !allowsProposal(command, at: level) else { return [command] }
-        return removalCommands(ofExpiredKeys: Array(keys[..<(keys.count / 2)]), at: time, level: level)
-            + removalCommands(ofExpiredKeys: Array(keys[(keys.count / 2)...]), at: time, level: level)
+        guard keys.count > 1, !allowsCommand(encodedByteCount: command.count) else { return [command] }
+        return removalCommands(ofExpiredKeys: Array(keys[..<(keys.count / 2)]), at: time)
+            + removalCommands(ofExpiredKeys: Array(keys[(keys.count / 2)...]), at: time)
     }
 }

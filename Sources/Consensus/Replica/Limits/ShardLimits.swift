@@ -9,17 +9,14 @@ package struct ShardLimits: Hashable, Sendable {
     /// many commands as they accept from their clients.
     package var queuedProposalsMax = 32768
     package var queuedProposalBytesMax = 192 << 20
-    /// The largest encoded command. Together with the fields around it, it fits into a message of release 0.3.0 or later.
+    /// The largest encoded command. Together with the fields around it, it fits into a message.
     package var encodedCommandBytesMax: Int = (65 << 20) - (64 << 10)
-    /// The largest encoded command that fits into a message of every release. This limit applies below feature level 3.
-    package static let legacyEncodedCommandBytesMax: Int = (16 << 20) - 1024
     /// The limit on reads that wait for the table, or for a quorum to confirm leadership.
     package var readsWaitingAtReplicaMax = 32768
     /// The largest answer to a read that one node sends another, in bytes. It is below the size limit of a message between nodes.
     package var remoteReadAnswerBytesMax = Outcome.bytesMax + Outcome.excessBytes
-    /// The largest answer to a write that the leader sends to a node without a table. It is below the limit for reads, so that a node of
-    /// release 0.2.0 can receive it.
-    package var remoteWriteAnswerBytesMax: Int = ServiceMessage.legacyAnswerBytesMax
+    /// The largest answer to a write that the leader sends to a node without a table.
+    package var remoteWriteAnswerBytesMax: Int = 15 << 20
     /// The limit on writes of this node's clients that wait for an answer. It is below the number of outcomes that a session can remember
     /// for retries.
     package var unansweredClientWritesMax = 8000

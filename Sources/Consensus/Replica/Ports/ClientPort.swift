@@ -5,8 +5,6 @@ package import DecreeShardState
 
 /// Executes the commands of this node's clients on one shard, wherever that shard's replicas are.
 package protocol CommandExecutor: AnyObject {
-    /// A feature level that the group is known to have reached; 0 if this node knows none.
-    var featureLevel: UInt16 { get }
     /// Whether this node is known to apply the shard's log. If so, it gets its commands' outcomes from its own table, and not from the
     /// leader.
     var hasLocalTable: Bool { get }

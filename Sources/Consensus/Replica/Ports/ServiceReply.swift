@@ -19,13 +19,12 @@ package enum ServiceReply: Hashable, Sendable {
         }
     }
 
-    /// Decodes the answer to `Query.transfers`, which lists a shard's moves of keys to or from other shards. Nil if the query has failed. A
-    /// group whose feature level is too low for that query has never moved keys, so its refusal counts as an empty list.
+    /// Decodes the answer to `Query.transfers`, which lists a shard's moves of keys to or from other shards. Nil if the query has failed.
     package var decodedKeyTransfers: KeyTransfers? {
         switch self {
         case .outcome(.values(let found)): KeyTransfers(answer: Array(found))
         case .outcome: KeyTransfers()
-        case .failed(let failure): failure == .featureLevelNotReached(.v2) || failure == .shardIsStarting ? KeyTransfers() : nil
+        case .failed: nil
         }
     }
 }
@@ -34,8 +33,6 @@ package enum ServiceReply: Hashable, Sendable {
 package enum ServiceFailure: Hashable, Sendable {
     /// No shard owns the key. The text names the shards and their ranges.
     case noShardForKey(String)
-    /// The keys of an atomic command lie in several shards.
-    case keysSpanShards(String)
     /// Nothing happened: no leader was reached before the request timed out.
     case unavailable(String)
     /// The command may have been applied: a leader received it, and no answer came before the request timed out.
@@ -54,9 +51,6 @@ package enum ServiceFailure: Hashable, Sendable {
     }
 
     package static let replicaRemoved: ServiceFailure = .unavailable("this node's replica has just been removed: nothing happened")
-
-    package static let shardIsStarting: ServiceFailure = .unavailable(
-        "a new shard takes this command once all its replicas have answered its leader: nothing happened")
 
     package static func leaderBusy(in shard: String) -> ServiceFailure { .busy("shard \(shard)'s leader has its hands full; try again") }
 
@@ -81,7 +75,6 @@ extension ServiceFailure {
     package var codeAndText: (code: StaticString, text: String) {
         switch self {
         case .noShardForKey(let text): ("NOSHARD", text)
-        case .keysSpanShards(let text): ("CROSSSHARD", text)
         case .unavailable(let text): ("UNAVAILABLE", text)
         case .indeterminate(let text): ("INDETERMINATE", text)
         case .busy(let text): ("BUSY", text)

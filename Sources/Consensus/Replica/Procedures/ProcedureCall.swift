@@ -84,9 +84,9 @@ final class ProcedureCall: Sendable {
         SessionCommand(
             session: id.session, sequence: id.sequence, answeredBelow: firstUnansweredSequence, previous: previousSequenceInSession,
             isOrdered: keepsSessionOrder,
-            mutation: .transaction(level >= .v3 ? effects.with(preconditions: preconditions) : effects),
+            mutation: .transaction(effects.with(preconditions: preconditions)),
             time: offset.groupTime(of: preconditions.time),
-            answerBytesMax: level >= .v3 ? answerBytesMax : nil, workMax: level >= .v3 ? workUnitsPerLogEntryMax : nil,
+            answerBytesMax: answerBytesMax, workMax: workUnitsPerLogEntryMax,
             rules: EntryRules(level: level.rawValue))
     }
 

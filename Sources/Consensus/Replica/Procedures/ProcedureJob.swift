@@ -134,7 +134,8 @@ private struct JobExecution {
             logTail.stagedTable.appliedRows.time)
         guard logTail.willExecute(call.id, after: call.previousSequenceInSession, answeredBelow: call.firstUnansweredSequence) else {
             return appendToLogTail(
-                call.makeLogCommand(call.alwaysFailingTransaction(), Preconditions(time: time), offset, at: .v3), number: number,
+                call.makeLogCommand(call.alwaysFailingTransaction(), Preconditions(time: time), offset, at: job.leaderState.featureLevel),
+                number: number,
                 isCarriedOut: false)
         }
         // If the previous command of the session waits for locks, the script has to wait too. It does so here, before it runs, since a
@@ -166,7 +167,8 @@ private struct JobExecution {
         // commands retry, and among them may be the deletes that free space.
         if job.leaderState.refusesWritesForFullDisk, !result.writesAndReply.isReadOnly, procedure?.position != nil {
             let refusal = Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply)
-            return appendToLogTail(call.makeLogCommand(refusal, Preconditions(time: time), offset, at: .v3), number: number)
+            return appendToLogTail(
+                call.makeLogCommand(refusal, Preconditions(time: time), offset, at: job.leaderState.featureLevel), number: number)
         }
         let entry = call.makeLogCommand(result.transactionWithReadChecks, rows.preconditions, offset, at: job.leaderState.featureLevel)
         if !logTail.hasNoLockedOrMovedKeys || logTail.hasUnappliedLocks, case let used = ReadWriteSet(.mutation(entry.mutation)),
@@ -188,7 +190,8 @@ private struct JobExecution {
         guard case .procedure = call.body else { return .needsOwnThread }
         guard logTail.stateMachine.deferred.parts.stall(keys) else { return .awaitsLockedKeys(keys) }
         return appendToLogTail(
-            call.makeLogCommand(answering: Procedure.reply(error: CommandFailure.undecided.errorText), at: .v3), number: number)
+            call.makeLogCommand(answering: Procedure.reply(error: CommandFailure.undecided.errorText), at: job.leaderState.featureLevel),
+            number: number)
     }
 
     private func appendToLogTail(_ entry: SessionCommand, number: UInt64, isCarriedOut: Bool = true) -> ProcedureVerdict {

@@ -85,7 +85,7 @@ final class ProcedureScheduler {
     /// Queues a transaction that this leader has to run. It first gets the corrections and limits that any other entry gets.
     func enqueueLongTransaction(from origin: NodeID, previous: UInt64, _ bytes: [UInt8]) {
         var limited = bytes
-        Corrections.apply(to: &limited, atLevel: replica.status.level.rawValue)
+        Corrections.apply(to: &limited)
         replica.limits.addAnswerAndWorkLimits(to: &limited, of: origin, in: replica.group.configuration, at: replica.status.level)
         guard let command = try? SessionCommand(bytes: limited), case .transaction(let transaction) = command.mutation else { return }
         let long = LongTransaction(
@@ -146,10 +146,8 @@ final class ProcedureScheduler {
 
     private func startJob() {
         invariant(jobInFlight == nil, "at most one job is in flight")
-        // Send all procedures to the slow scripts' thread if the engine can't run them on the table's thread, the time is unknown, or the
-        // feature level is below 3. Below that level a script's writes are not applied as of the time that it saw, and its log entry can't
-        // refer to a collection that an unapplied command creates.
-        guard let budgeted = scriptEngine.tableThreadEngine, replica.status.level >= .v3, let time = replica.expiry.groupClockTime else {
+        // Send all procedures to the slow scripts' thread if the engine can't run them on the table's thread, or the time is unknown.
+        guard let budgeted = scriptEngine.tableThreadEngine, let time = replica.expiry.groupClockTime else {
             logTail = .discarded
             return replica.proposals.applyProcedureResults(processedUpTo: 0) { _, _ in .mustWait(.awaitsSlowScriptThread) }
         }

@@ -28,7 +28,7 @@ final class SlowProcedureRunner {
         /// change it during the run.
         var clockResetOffset: ClockOffset = .zero
         /// The feature level of the view. The log entry gets its rules, since the writes may act differently under later ones.
-        var level: FeatureLevel = .v1
+        var level: FeatureLevel = .floor
         /// The engine's count of `SCRIPT KILL` calls when the run got the thread. Only a later call kills this run, and not one that came
         /// while the script was queued.
         var scriptKillCallsAtStart: Int = 0
@@ -136,10 +136,8 @@ final class SlowProcedureRunner {
         if case .longTransaction = call.body, !keys.usesWholeDatabase {
             return ScriptTimeLimit(initial: procedureTimeout * 4, growthMax: .zero)
         }
-        // The limit stays low for a run that holds up all writes of the shard. It also does below feature level 6: the client's node
-        // may be of an older release, which gives up at its timeout.
-        let grows = replica.status.level >= .v6 && !keys.usesWholeDatabase
-        return ScriptTimeLimit(initial: procedureTimeout / 2, growthMax: grows ? procedureTimeout / 2 * 7 : .zero)
+        // The limit stays low for a run that holds up all writes of the shard.
+        return ScriptTimeLimit(initial: procedureTimeout / 2, growthMax: keys.usesWholeDatabase ? .zero : procedureTimeout / 2 * 7)
     }
 
     // MARK: Starting a run
@@ -150,8 +148,7 @@ final class SlowProcedureRunner {
             let call = waiter.proposal.procedureToRun, !replica.proposals.hasQueuedScript(dueBefore: waiter)
         else { return }
         let claim = failedAttempts.claim(of: call.id)
-        // Below feature level 3 a retry is a new command, whose failed runs the leader can't know. So the first run claims all keys.
-        var keys = replica.status.level >= .v3 ? claim.keys : .allKeys(isExclusive: true)
+        var keys = claim.keys
         keys.formUnion(waiter.summary.readWriteSet)
         keys.formUnion(call.initialClaim)
         let limit = makeTimeLimit(for: call, claiming: keys)

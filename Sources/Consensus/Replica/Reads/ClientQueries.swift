@@ -50,9 +50,9 @@ final class ClientQueries {
         case .read(let stop as StopAwaiting):
             blockedClients?.removeClient(origin, stop)
             messageTransport.send(.answer(token: token, .done), to: origin)
-        case .modifiedSlots where replica.status.level == .v1, .part where replica.status.level < .v3:
-            handleQueryAboveFeatureLevel(token, from: origin)
-        case .modifiedSlots where query == .featureLevel && replica.status.level >= .v4 && replica.status.leads != nil:
+        // Below the floor, another node gets a refusal and retries. Release 0.7.0 would fail its waiting commands at a low level.
+        case .modifiedSlots
+        where query == .featureLevel && replica.status.leads != nil && (replica.status.level >= .floor || origin == ownNodeID):
             messageTransport.send(.answer(token: token, .integer(Int64(replica.status.level.rawValue))), to: origin)
         case .logEnd: backupRequests.answerLogEndQuery(token: token) { [messageTransport] in messageTransport.send($0, to: origin) }
         default:
@@ -60,12 +60,7 @@ final class ClientQueries {
             if case .part(let read) = query, let holder = read.holder { transactionRecovery.postponeRecovery(holder) }
             // Ignore a duplicate. A node repeats overdue reads, and the first copy's answer serves both.
             guard !replica.reads.queue.contains(id) else { return }
-            // Releases 0.4.0 to 0.6.0 send reads without a connection ID just after a reconnect. Refuse this read while such reads are
-            // unanswered: one of them may come from the same client, and this read must not overtake it.
-            if origin != ownNodeID, connection != nil, replica.reads.queue.hasReadsWithoutConnectionID(of: origin) {
-                return refuse(id, .notLeader(nil))
-            }
-            if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.recordWatchedKeys(keys, for: id) }
+            if case .modifiedSlots(let keys) = query { watches.recordWatchedKeys(keys, for: id) }
             let pipeline = connection == ConnectionID.nodeInternal.rawValue ? nil : ReadPipeline.ID(node: origin, connection: connection)
             if Command.query(query).concernsAllKeys {
                 allKeysReads.begin(query, for: id, in: pipeline)
@@ -77,11 +72,11 @@ final class ClientQueries {
         }
     }
 
-    /// Sends the shard's feature level to the node `origin`, at most once a second. The level tells a node in which order its reads are
-    /// answered. A node that has no replica of the shard, and sends only reads, has no other way to learn it.
+    /// Sends the shard's feature level to the node `origin`, at most once a second. A node of release 0.7.0 that has no replica of the
+    /// shard, and sends only reads, learns it in no other way.
     func sendFeatureLevel(to origin: NodeID) {
         let now = replica.timing.now
-        guard replica.status.level >= .v4, featureLevelSentAt[origin].map({ now - $0 >= .milliseconds(1000) }) ?? true else { return }
+        guard replica.status.level >= .floor, featureLevelSentAt[origin].map({ now - $0 >= .milliseconds(1000) }) ?? true else { return }
         featureLevelSentAt[origin] = now
         messageTransport.send(.level(replica.status.level.rawValue), to: origin)
     }
@@ -95,14 +90,6 @@ final class ClientQueries {
         }
         blockedClients = queue
         return queue
-    }
-
-    /// Handles a query that needs a higher feature level than the shard has reached.
-    private func handleQueryAboveFeatureLevel(_ token: UInt64, from origin: NodeID) {
-        guard replica.status.level == .v1 else { return handleQuery(.count, token: token, from: origin) }
-        // Refuse, so that the node retries. A new or restored shard is at level 1 only for a moment, which a node without a replica can't
-        // know. An answer now would leave its `WATCH` without the versions of its keys.
-        messageTransport.send(.queryRefused(token: token, replica.notLeaderRefusal), to: origin)
     }
 
     // MARK: Sending answers

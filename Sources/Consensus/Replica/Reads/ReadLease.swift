@@ -83,17 +83,12 @@ package struct LeasedTable {
     /// Answers the query directly, on the calling thread. Returns nil, without any effect, if it has to go through the replica's queue
     /// instead.
     package func answer(_ query: Query) -> Outcome? {
-        isAllowedAtFeatureLevel(query) ? table.answerInline(query, at: readRequirements) : nil
+        featureLevel.allows(.query(query)) ? table.answerInline(query, at: readRequirements) : nil
     }
 
     /// Passes the key's string to `body` without a copy, as `InlineTable.withStringValue` does. Returns false if the read has to go through the
     /// replica's queue.
     package func withStringValue(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        (featureLevel >= .newest || isAllowedAtFeatureLevel(.get(key: key)))
-            && table.withStringValue(of: key, at: readRequirements, to: body)
-    }
-
-    private func isAllowedAtFeatureLevel(_ query: Query) -> Bool {
-        featureLevel >= .newest || featureLevel.allows(.query(query))
+        table.withStringValue(of: key, at: readRequirements, to: body)
     }
 }

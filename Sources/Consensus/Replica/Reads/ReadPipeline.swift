@@ -9,7 +9,7 @@ import DequeModule
 final class ReadPipeline {
     struct ID: Hashable {
         let node: NodeID
-        /// The client's connection. Nil if the node sends no connection IDs, as in release 0.3.0: all its reads then share one pipeline.
+        /// The client's connection. Reads that name none share one pipeline.
         let connection: UInt64?
     }
 

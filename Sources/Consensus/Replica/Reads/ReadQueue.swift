@@ -57,8 +57,6 @@ struct ReadQueue {
 
     // MARK: Adding reads to their connections' pipelines, and removing them
 
-    func hasReadsWithoutConnectionID(of node: NodeID) -> Bool { pipelines[ReadPipeline.ID(node: node, connection: nil)] != nil }
-
     func mayHaveReads(in id: ReadPipeline.ID) -> Bool { pipelines[id] != nil || !readsAwaitingLeadershipCheck.isEmpty }
 
     mutating func add(_ read: Read, to id: ReadPipeline.ID?) -> ReadPipeline {

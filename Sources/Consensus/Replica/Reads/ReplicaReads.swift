@@ -72,7 +72,7 @@ final class ReplicaReads {
             !replica.isReadLeaseHolder
             || id.node == replica.group.identity.node && !query.needsLeader && replica.holdsLeaseAndKnowsGroupClock
         guard mayRead, let ballot = replica.status.readsUnder else { return replica.onAnswer(.readRefused(id, replica.notLeaderRefusal)) }
-        guard expiry.canJudgeExpiry(for: query, at: replica.status.level), !replica.isServedKeyRangeUnknown else {
+        guard expiry.canJudgeExpiry(for: query), replica.takesCommands else {
             return replica.onAnswer(.readRefused(id, .notLeader(nil)))
         }
         var read = Read(
@@ -124,7 +124,7 @@ final class ReplicaReads {
     /// If the table's thread is busy with other reads, which may be waiting for the disk, tries to answer this read on the current thread.
     /// Returns nil if the table is not busy, or can't answer that way.
     private func answerInlineIfTableIsBusy(_ read: Read) -> Outcome? {
-        guard queue.tableBusySince != nil, read.query.isOfClient, replica.status.level >= .v4 else { return nil }
+        guard queue.tableBusySince != nil, read.query.isOfClient else { return nil }
         return table.answerInline(
             read.query,
             at: InlineReadRequirements(requiredAppliedSlot: replica.givenToTableUpTo, readTime: expiryClockAtArrival(of: read)))
@@ -222,7 +222,7 @@ final class ReplicaReads {
     /// The time as of which keys expire for reads that go to the table now. `earliest` is nil if none of them is linearizable.
     private func expiryClock(at now: Instant, atLeast earliest: UInt64?) -> ReadTime {
         let time = max(expiry.groupClockTime(at: now) ?? 0, earliest ?? 0)
-        guard replica.status.level >= .v2, time > 0 else { return ReadTime() }
+        guard time > 0 else { return ReadTime() }
         return ReadTime(groupClockMilliseconds: time, failsOnUnloggedExpiry: replica.status.leads != nil || earliest != nil)
     }
 

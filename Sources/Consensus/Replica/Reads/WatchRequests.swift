@@ -1,11 +1,8 @@
 import DecreeCommands
 import DecreeShardState
 
-/// The leader's side of `WATCH`, from feature level 3 on. It returns each key's version, the slot of its last change, which `EXEC` later
+/// The leader's side of `WATCH`. It returns each key's version, the slot of its last change, which `EXEC` later
 /// compares. A key that does not exist and has no version is given one by a log entry.
-///
-/// The versions are read like any other query, in the order of arrival. That order matters, since a node of release 0.2.0 sends the
-/// client's next reads without waiting for the answer to `WATCH`.
 final class WatchRequests {
     /// The keys of each `WATCH` whose read is in flight. If the client's node has sent the request again, there is one list of keys for
     /// each time that it came.

@@ -55,8 +55,8 @@ final class SnapshotExchange {
     }
 
     private var timing: any TimingPort { replica.timing }
-    /// The replicas whose hashes a snapshot is compared with. Nil while some member runs a release that is too old to report such hashes.
-    private var hashVoters: TableHashVoters? { replica.status.level >= .v2 ? replica.votersWithTables : nil }
+    /// The replicas whose hashes a snapshot is compared with.
+    private var hashVoters: TableHashVoters? { replica.votersWithTables }
 
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
     var fetchProgress: SnapshotFetch.Progress? { fetch.progress }
@@ -85,7 +85,7 @@ final class SnapshotExchange {
     var isFetching: Bool { fetch.requiredSnapshot != nil }
 
     /// The feature level that a peer has to support to read this node's snapshots. Below level 8 they have the table version of level 7.
-    private var levelNeededForSnapshots: FeatureLevel { min(replica.group.settings.supportedLevel, max(.v7, replica.status.level)) }
+    private var levelNeededForSnapshots: FeatureLevel { min(replica.group.settings.supportedLevel, max(.floor, replica.status.level)) }
 
     func startFetch(_ need: SnapshotNeed) { perform(fetch.start(need, others: peers, leader: replica.status.leader, at: timing.now)) }
 

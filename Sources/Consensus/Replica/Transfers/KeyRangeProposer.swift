@@ -47,7 +47,7 @@ final class KeyRangeProposer {
 
     /// Whether scripts have to wait until this replica has read the shard's key range from the log, which it is about to do. A script that
     /// used a key from a merge before that would be wrongly remembered as needing several shards.
-    var mustScriptsAwaitKeyRange: Bool { limitsScriptsToPreMergeRange && replica.status.level >= .v3 }
+    var mustScriptsAwaitKeyRange: Bool { limitsScriptsToPreMergeRange }
 
     /// How long this replica has led a shard whose log has no key range yet; zero if it does not lead. Nil unless the shard began empty,
     /// and still awaits its range.
@@ -73,7 +73,7 @@ final class KeyRangeProposer {
         guard !isCurrentRangeInLog else { return }
         // A follower with a read lease runs read-only scripts, so it too has to find out whether the log has a key range.
         let readLeaseBallot = limitsScriptsToPreMergeRange ? replica.status.readsUnder : nil
-        let current = replica.status.level >= .v3 ? replica.status.leads ?? readLeaseBallot : nil
+        let current = replica.status.level >= .floor ? replica.status.leads ?? readLeaseBallot : nil
         if current != leaderBallot {
             leaderBallot = current
             ballotChangedAt = replica.timing.now

@@ -30,7 +30,6 @@ package final class KeySender {
     private static let retryDelay: TimeSpan = .milliseconds(100)
     private static let retryDelayIfLocked: TimeSpan = .milliseconds(10)
     private static let retryDelayIfTransactionStalled: TimeSpan = .milliseconds(1000)
-    private static let retryDelayIfUpgradeNeeded: TimeSpan = .milliseconds(1000)
     /// The most retries of a write of rows that fails at the receiver. After that, the transfer starts over.
     private static let sendRetryLimit: Int = 20
     /// The limit is lower once this shard has stopped serving the keys: no shard serves them then, and starting over lets this shard serve
@@ -233,22 +232,10 @@ package final class KeySender {
 
     /// Writes rows to the receiver. Later rows wait until it has acknowledged these, since a retry of this write could otherwise overwrite
     /// them.
-    private func send(_ rows: [TransferredRow], withOrders: Bool = true) {
+    private func send(_ rows: [TransferredRow]) {
         let sentAt = timing.now
-        let onReply: TransferEndpoints.Completion = { [weak self] reply in
-            guard let self else { return }
-            if withOrders, reply == .failed(.featureLevelNotReached(.v4)) { return send(rows, withOrders: false) }
-            handleWriteReply(reply, for: rows, sentAt: sentAt)
-        }
-        requests.writeToReceiver(.put(attempt: attemptNumber, withOrders ? rows : rows.map(Self.withoutElementOrder)), onReply: onReply)
-    }
-
-    /// Returns the row without the recorded order of a small collection's elements. A receiver below feature level 4 can't decode that
-    /// field.
-    private static func withoutElementOrder(_ row: TransferredRow) -> TransferredRow {
-        guard case .collection(let key, var collection, let expiresAt, let isNew, let modifiedSlot) = row else { return row }
-        collection.order = nil
-        return .collection(key: key, collection, expiresAt: expiresAt, isNew: isNew, modifiedSlot: modifiedSlot)
+        requests.writeToReceiver(
+            .put(attempt: attemptNumber, rows), onReply: { [weak self] in self?.handleWriteReply($0, for: rows, sentAt: sentAt) })
     }
 
     private func handleWriteReply(_ reply: ServiceReply, for rows: [TransferredRow], sentAt: Instant) {
@@ -384,7 +371,6 @@ package final class KeySender {
     private func handle(_ failure: TransferRequests.Failure) {
         switch failure {
         case .transient: scheduleNewAttempt()
-        case .featureLevelTooLow: scheduleNewAttempt(after: Self.retryDelayIfUpgradeNeeded)
         case .permanent(let reason): stopWithPermanentFailure(reason)
         }
     }

@@ -8,8 +8,6 @@ final class TransferRequests {
     enum Failure {
         /// A later attempt may succeed.
         case transient
-        /// A shard's feature level is too low.
-        case featureLevelTooLow
         /// No attempt can succeed until an operator removes the cause.
         case permanent(CommandFailure)
     }
@@ -78,7 +76,6 @@ final class TransferRequests {
     /// go to `onFailure`.
     private func replyHandler(_ then: @escaping (Outcome) -> Void) -> TransferEndpoints.Completion {
         unlessCancelled { [self] reply in
-            if reply == .failed(.featureLevelNotReached(.v3)) { return onFailure(.featureLevelTooLow) }
             guard case .outcome(let outcome) = reply else { return onFailure(.transient) }
             guard case .failed(let failure) = outcome, failure != .locked, failure != .undecided else { return then(outcome) }
             onFailure(failure == .shardNotEmpty || failure == .keysElsewhere ? .permanent(failure) : .transient)

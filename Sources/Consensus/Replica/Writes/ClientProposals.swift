@@ -38,6 +38,9 @@ final class ClientProposals {
         from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8],
         refusesScripts holdsScripts: @autoclosure () -> Bool, keysAboutToMove barredKeys: @autoclosure () -> [KeyBounds]
     ) {
+        guard replica.status.level >= .floor else {
+            return refuse(session: session, sequence: sequence, replica.notLeaderRefusal, to: origin)
+        }
         // Refuse another node's command if it can't be decoded: in the log it would stop every replica that applies it.
         guard origin == localNode || SessionCommand.isReadable(command, atLevel: replica.status.level.rawValue) else {
             return refuse(session: session, sequence: sequence, .notLeader(nil), to: origin)
@@ -71,15 +74,14 @@ final class ClientProposals {
     }
 
     /// Whether to refuse the first locks that a transaction across shards wants here, because a key move or a script waits for those keys.
-    /// Otherwise a stream of transactions could keep the keys locked for ever. From feature level 4 on, a plain lock request queues behind
+    /// Otherwise a stream of transactions could keep the keys locked for ever. A plain lock request queues behind
     /// the script instead. A two-phase prepare is still refused, since its wait would stall the transaction's other shards.
     private func mustRefuseLocks(of command: [UInt8], keysAboutToMove barredKeys: () -> [KeyBounds]) -> Bool {
         guard SessionCommand.takesLocks(command), replica.proposals.waitQueue.count > 0 || !barredKeys().isEmpty,
             case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactionRecovery.state) == nil
         else { return false }
         let locks = step.readWriteSet
-        let waits = step.isLock && replica.status.level >= .v4
-        return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waitQueue.wouldLocksDelayScript(locks)
+        return barredKeys().contains(where: locks.uses) || !step.isLock && replica.proposals.waitQueue.wouldLocksDelayScript(locks)
     }
 
     /// Returns `procedureScheduler`, and creates it on first use.

@@ -62,11 +62,8 @@ package enum TransferCommand: Hashable, Sendable {
         switch self {
         case .open(_, _, _, recordsSizes: true), .prepare(_, _, keepsSizes: true): 8
         case .remove(_, _, let sizes) where !sizes.isEmpty: 8
-        case .establish: 7
-        case .put(_, let parts, _) where parts.contains(where: \.hasOrder): 4
-        case .merge(_, let step): max(3, step.neededLevel)
-        case .claim, .callOff, .clear, .libraries, .absentKeys, .put(_, _, ignoresExpiry: true): 3
-        case .begin, .takeBack, .handOver, .remove, .prepare, .put, .open: 2
+        case .merge(_, let step): step.neededLevel
+        default: 0
         }
     }
 }

@@ -48,17 +48,6 @@ struct ACLSelector: Hashable, Sendable {
         return parts.filter { !$0.isEmpty }.joined(separator: " ")
     }
 
-    /// The first command rule that an older node can't parse, or nil if there is none. Older means below feature level 4, the cluster's
-    /// compatibility version. Such a rule has a first argument, as in `+select|0`, or names a newer subcommand.
-    var ruleUnknownToOlderNodes: String? {
-        commandRules.first { rule in
-            let subject = String(rule.dropFirst())
-            return Self.commandAndFirstArgument(in: subject) != nil || Self.commandsUnknownToOlderNodes.contains(subject)
-        }
-    }
-
-    private static let commandsUnknownToOlderNodes: Set<String> = ["decree|relay", "decree|resetclock", "decree|waits", "sentinel|reset"]
-
     private var allowsAllChannels: Bool { channelPatterns == ["*"] }
     var isUnrestricted: Bool { commandRules == ["+@all"] && allowsAllKeys && allowsAllChannels && allowedDatabases == nil }
 

@@ -22,13 +22,6 @@ package struct UserChanges: Codable, Hashable, Sendable {
 
     package var changedUserNames: [String] { lines.keys.sorted() }
 
-    /// Returns a rule of this user that an older node can't parse, such as `+select|0`, or nil if there is none. Older means below feature
-    /// level 4, the cluster's compatibility version.
-    package func ruleUnknownToOlderNodes(for name: String) -> String? {
-        guard let line = lines[name], let definition = try? UserDefinition(line: line) else { return nil }
-        return User(definition).selectors.compactMap(\.ruleUnknownToOlderNodes).first
-    }
-
     /// Returns the users in effect: `files`, the users of the configuration files, with these changes applied.
     package func applied(to files: Users) -> Users {
         guard !lines.isEmpty else { return files }

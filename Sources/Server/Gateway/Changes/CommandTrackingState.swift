@@ -6,8 +6,7 @@ import Synchronization
 /// The state of one unanswered command of a `CLIENT TRACKING` client. It decides which invalidations are sent right after the command's
 /// reply.
 final class CommandTrackingState {
-    /// The keys that the script has read, as listed in the leader's answer. Older shards (below feature level 3) send no such list, and the
-    /// keys that the script declares are used instead.
+    /// The keys that the script has read, as listed in the leader's answer.
     var keysReadByScript: [Key] = []
 
     private var keysBeingRead: [Key] = []

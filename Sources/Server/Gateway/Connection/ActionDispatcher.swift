@@ -286,7 +286,7 @@ struct ActionDispatcher {
         let joinsWrites: Bool =
             handler.pipelineOrder.orderingOfCommandsInFlight == .mutation && handler.pipelineOrder.mayInterleaveReadsWithWrites
             && !handler.pipelineOrder.hasHeldBackPublish
-        return joinsWrites && sender.shardKeepsPipelineOrder(of: procedure) ? .mutation : .procedure
+        return joinsWrites ? .mutation : .procedure
     }
 }
 

@@ -21,22 +21,11 @@ struct CommandSender {
     /// earlier writes without waiting for their replies. `query` is nil for a read-only transaction.
     func shouldSendReadThroughLog(_ query: Query? = nil, of keys: @autoclosure () -> [Key]) -> Bool {
         guard handler.pipelineOrder.mayInterleaveReadsWithWrites, case let keys = keys(), let first = keys.first else { return false }
-        // A node that stores no copy of the shard gets the answer from the leader, which requires a higher feature level of the shard.
-        // `GET` needs level 5: below it, the leader applies the size limit for a write's answer. Other reads need level 6: every replica
-        // computes the answer, and in release 0.5.0 a long read would stall the replica's log.
-        let isGet = if case .get? = query { true } else { false }
-        let needed: FeatureLevel = service.hasLocalTable(for: first) ? .v3 : isGet ? .v5 : .v6
         let hasCredit =
             service.hasLocalTable(for: first)
             || handler.pipelineOrder.hasLoggedReadCredit(commandOrdinal: handler.client?.lastCommand?.statisticsIndex ?? 0)
         guard hasCredit, query?.isLong != true else { return false }
-        return service.featureLevel(of: first) >= needed.rawValue && service.shardPlacement(of: keys) == .oneShard
-    }
-
-    /// Whether the shard runs this script before the connection's later commands in all cases. Older shards (below feature level 3) do not:
-    /// a script that conflicts with another write is retried after those commands.
-    func shardKeepsPipelineOrder(of procedure: Procedure) -> Bool {
-        service.featureLevel(of: procedure.keys.first) >= FeatureLevel.v3.rawValue
+        return service.shardPlacement(of: keys) == .oneShard
     }
 
     /// Sends a read or a write, whose reply will have the position `sequence`. A command that spans shards, or follows one that does, is
@@ -117,20 +106,16 @@ struct CommandSender {
     /// sent now, or is held back until `PipelineOrder` knows what follows it in the pipeline.
     func run(_ script: PendingScript) {
         let record = gateway.scripts.runHistory[script.procedure.name]
-        let keepsOrder = shardKeepsPipelineOrder(of: script.procedure)
         script.procedure.notes = gateway.procedureNotesToRequest
         script.hasNeverRunBefore =
             record.runsUntilPresumedReadOnly == nil && !script.procedure.isTransaction
             && !script.procedure.scriptHashesAndFunctionNames.isEmpty
         script.runsAcrossShards =
             handler.pipelineOrder.orderingOfCommandsInFlight == .barrier && service.shardPlacement(of: script.procedure.keys) != .oneShard
-        if keepsOrder, !script.runsAcrossShards, record.isPresumedReadOnly || script.hasNeverRunBefore { script.state = .probablyReadOnly }
+        if !script.runsAcrossShards, record.isPresumedReadOnly || script.hasNeverRunBefore { script.state = .probablyReadOnly }
         handler.pipelineOrder.scriptBegan(script)
 
-        if !keepsOrder, let older = olderShardFormat(of: script.procedure) {
-            sendHeldReadsAndScripts()
-            send(.command(.mutation(.procedure(older))), for: script)
-        } else if handler.pipelineOrder.orderingOfCommandsInFlight == .mutation {
+        if handler.pipelineOrder.orderingOfCommandsInFlight == .mutation {
             perform(.sendScriptThroughLog(script, at: .amongCommands))
         } else if record.isPresumedReadOnly, handler.pipelineOrder.inFlightCommandCount == 1,
             let (outcome, shard) = service.answerInline(script.procedure)
@@ -147,15 +132,6 @@ struct CommandSender {
     func resendRead(asProcedure script: PendingScript) {
         handler.pipelineOrder.scriptBegan(script)
         perform(.sendScriptThroughLog(script, at: nil))
-    }
-
-    /// Converts the procedure for an older shard (below feature level 3), where each script call has to carry its source. Returns nil if
-    /// the result is too large and the shard's level is known. The caller then sends the current format, which is delayed until the shard
-    /// reaches level 3, as a new shard soon does.
-    private func olderShardFormat(of procedure: Procedure) -> Procedure? {
-        let older = procedure.withSourcesInRequests
-        let fits = Command.mutation(.procedure(older)).byteCount <= gateway.limits.commandBytesMax
-        return fits || service.featureLevel(of: procedure.keys.first) == 0 ? older : nil
     }
 
     private func tryAsReadOnly(_ script: PendingScript) {

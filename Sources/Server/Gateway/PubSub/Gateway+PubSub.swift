@@ -64,12 +64,9 @@ extension Gateway {
 
     /// Sends a message to its subscribers on all nodes, and returns how many subscribers there are.
     func publishAndCountReceivers(_ publication: Publication) -> Int {
-        // Drop a message on a Sentinel channel such as `+switch-master`, since it would fake a failover. It can come from a script, if the
-        // shard's leader runs an older release that does not forbid those channels.
-        guard !publication.isSentinelEvent else { return 0 }
         if NodeNotice(publication) == nil {
-            on(PubSubExchange.owningEventLoopIndex, byteCount: publication.channel.count + publication.payload.count) { gateway in
-                if let exchange = gateway.pubSub { exchange.publish(publication) } else { gateway.broadcast(.published(publication)) }
+            on(PubSubExchange.owningEventLoopIndex, byteCount: publication.channel.count + publication.payload.count) {
+                $0.pubSub?.publish(publication)
             }
         }
         return deliverLocallyAndCountReceivers(publication)
@@ -77,16 +74,13 @@ extension Gateway {
 
     package func handleBroadcast(_ message: Broadcast) {
         switch message {
-        case .published(let publication) where NodeNotice(publication) == .sentinelStateUpdate:
-            sentinelEmulation.handlePeerMessage(publication.payload)
-        case .published(let publication) where NodeNotice(publication) == .users: service.administer(.nodeWide(.changeUsers(nil))) { _ in }
-        // Drop a message on a Sentinel channel such as `+switch-master`, since it would fake a failover. Nodes never broadcast real ones,
-        // so a client must have published it at a node whose older release allows that.
-        case .published(let publication) where publication.isSentinelEvent: break
         case .published(let publication):
-            // Drop the message if the event loops are overloaded. Only nodes on an older release send this form, and they have no flow
-            // control that could slow them down.
-            if hasCapacityForPeerMessages { _ = deliverLocallyAndCountReceivers(publication) }
+            switch NodeNotice(publication) {
+            case .sentinelStateUpdate: sentinelEmulation.handlePeerMessage(publication.payload)
+            case .users: service.administer(.nodeWide(.changeUsers(nil))) { _ in }
+            // Clients' messages come in Pub/Sub packets, so this is a notice of a later release.
+            case nil: break
+            }
         case .pubSub(let packet): pubSub?.handlePacket(packet)
         case .script(let source): scripts.cache.insert(source)
         case .scriptsForgotten: scripts.cache.removeAll()

@@ -2,7 +2,7 @@ import DecreeRows
 package import DecreeShardState
 
 /// An internal notification from one node to the others. It is sent as a Pub/Sub message on a shard channel whose name is not valid UTF-8,
-/// so that a node of an earlier release ignores it.
+/// which is the form that release 0.7.0 expects.
 package enum NodeNotice: String {
     /// Shares Sentinel state, such as the primary of each client host. The payload is a `SentinelMessage`.
     case sentinelStateUpdate = "sentinel-hosts"

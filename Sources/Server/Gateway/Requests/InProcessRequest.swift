@@ -78,9 +78,8 @@ package final class InProcessRequest {
     }
 
     private func run(_ request: ProcedureRequest) {
-        var procedure = Procedure(
+        let procedure = Procedure(
             requests: [request.arguments], sources: request.scriptSource.map { [$0] } ?? [], keys: request.keys, position: .amongProcedures)
-        if gateway.service.featureLevel(of: request.keys.first) < FeatureLevel.v3.rawValue { procedure = procedure.withSourcesInRequests }
         gateway.service.execute(.command(.mutation(.procedure(procedure)))) { [self] reply in
             guard reply == .procedureNeedsOtherShard else { return finishScript(reply) }
             gateway.service.execute(.crossShardProcedure(procedure), completion: finishScript)

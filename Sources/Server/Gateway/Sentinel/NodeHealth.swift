@@ -17,7 +17,7 @@ struct NodeHealth {
     }
 
     private static let startupDurationMax: TimeAmount = .seconds(3)
-    /// A reachable peer that sends no health report within this time is assumed to run an older release, which has no such reports.
+    /// How long this node waits for the first health report of a reachable peer. After that it assumes that the peer is fit.
     private static let firstPeerReportTimeout: TimeAmount = .seconds(1)
     /// How long this node keeps serving clients while a peer reaches more shards than it does. The delay avoids needless failovers, since
     /// nodes notice at different times that a shard is down or back.
@@ -33,7 +33,6 @@ struct NodeHealth {
     private var peerReachableSince: [NodeID: NIODeadline] = [:]
     private var peerLastReachedAt: [NodeID: NIODeadline] = [:]
     private var servingPeersAtLastSample: Set<NodeID> = []
-    private var peersOnOlderRelease: Set<NodeID> = []
     /// The number of consecutive reachability samples in which this node has reached no majority. Nil during startup, until it first
     /// reaches a majority and has those peers' health reports.
     private var consecutiveSamplesWithoutMajority: Int?
@@ -61,10 +60,9 @@ struct NodeHealth {
     mutating func updateClusterView(after seen: ReachabilitySample, now: NIODeadline) -> SentinelClusterView {
         recordReachablePeers(seen.reachablePeers, now: now)
         let current = seen.reachablePeers.compactMap { peerReports[$0] }
-        let older: [NodeID] = peerReachableSince.filter { peerReports[$0.key] == nil && now - $0.value >= Self.firstPeerReportTimeout }.map(
-            \.key)
-        peersOnOlderRelease = peersOnOlderRelease.union(older).subtracting(peerReports.keys)
-        let isInformed = current.count + older.count == seen.reachablePeers.count
+        let unreported = peerReachableSince.filter { peerReports[$0.key] == nil && now - $0.value >= Self.firstPeerReportTimeout }
+            .map(\.key)
+        let isInformed = current.count + unreported.count == seen.reachablePeers.count
         consecutiveSamplesWithoutMajority =
             seen.reachesMajority && (isInformed || isConnectedToMajority) ? 0 : consecutiveSamplesWithoutMajority.map { $0 + 1 }
         majorityLostAt = isConnectedToMajority ? nil : majorityLostAt ?? now
@@ -75,7 +73,7 @@ struct NodeHealth {
             current.contains { $0.canReporterServeClients && $0.unreachableShardCount < seen.unreachableShardCount }
             ? reachesFewerShardsThanPeerSince ?? now : nil
 
-        var direct = Set<NodeID>(current.filter(\.canReporterServeClients).map(\.reportingNode) + (seen.reachesMajority ? older : []))
+        var direct = Set<NodeID>(current.filter(\.canReporterServeClients).map(\.reportingNode) + (seen.reachesMajority ? unreported : []))
         let vouched: [NodeID] = current.flatMap(\.servingNodes).filter {
             $0 != seen.ownNode.id && peerReports[$0]?.canReporterServeClients != false
         }
@@ -89,7 +87,6 @@ struct NodeHealth {
         let serving = direct.union(peers).union(exchange(&servingPeersAtLastSample, with: peers))
         return SentinelClusterView(
             clusterName: seen.cluster.name, ownNode: seen.ownNode, nodes: seen.cluster.nodes, reachablePeers: seen.reachablePeers,
-            peersOnOlderRelease: peersOnOlderRelease,
             servingNodes: serving.intersection(seen.cluster.nodes.map(\.id)),
             canReassignPrimaries: consecutiveSamplesWithoutMajority == 0 && isInformed
                 && 2 * (seen.reachablePeers.count + 1) > seen.cluster.nodes.count,

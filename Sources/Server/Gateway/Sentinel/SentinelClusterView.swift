@@ -8,8 +8,6 @@ struct SentinelClusterView: Hashable, Sendable {
     /// All nodes of the cluster, including this one, in the order of the cluster's configuration file.
     let nodes: [NodeDescription]
     let reachablePeers: Set<NodeID>
-    /// The peers that ran an older release when they were last reached. Such a peer tells every client that it is the primary.
-    let peersOnOlderRelease: Set<NodeID>
     /// The nodes that are fit to serve clients. This includes nodes that this one can't reach itself, if a peer reports them as fit.
     let servingNodes: Set<NodeID>
     /// Whether this node may give a client host a new primary. That requires current health reports from a majority of the nodes.

@@ -44,14 +44,11 @@ struct SentinelEvents: Sendable {
         let former: NodeDescription =
             formerPrimariesByClientHost[viewAfterChange.clientHostAddress(of: client)] ?? viewBeforeChange.primary(for: assignment)
         guard former.client == viewAfterChange.primary(for: assignment).client else { return [former] }
-        guard viewBeforeChange.canOwnNodeServeClients, viewAfterChange.canOwnNodeServeClients else { return [] }
-        let failed: [NodeDescription] = viewBeforeChange.nodes.filter {
+        guard assignment == nil, viewBeforeChange.canOwnNodeServeClients, viewAfterChange.canOwnNodeServeClients else { return [] }
+        // The client's machine was never assigned a primary, so it may be using any node that has just failed.
+        return viewBeforeChange.nodes.filter {
             viewBeforeChange.servingNodes.contains($0.id) && !viewAfterChange.servingNodes.contains($0.id)
         }
-        // Announce a node that has just failed if the client may be using it as its primary. That can be any node if the client's machine
-        // was never assigned one. Otherwise it can only be a node on an older release, since those tell every client that they are the
-        // primary.
-        return failed.filter { assignment == nil || viewBeforeChange.peersOnOlderRelease.contains($0.id) }
     }
 
     /// Returns the `+sdown` event for a node that has stopped serving clients, or `-sdown` for one that has resumed, once as a replica and

@@ -1,7 +1,6 @@
 import DecreePaxos
 
-/// The message by which nodes share their Sentinel state. It is a list of items, separated by spaces, in the forms below. A node on an
-/// older release knows only the first form, and takes every item for the address of a client machine.
+/// The message by which nodes share their Sentinel state. It is a list of items, separated by spaces, in the forms below.
 ///
 ///     HOST                                  a client on this machine has asked for its primary
 ///     primary,HOST,NODE,HOME,EPOCH,TIME     that machine's primary and its preferred node (`PrimaryAssignment`)

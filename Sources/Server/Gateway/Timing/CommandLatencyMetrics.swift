@@ -63,14 +63,14 @@ package struct CommandLatencyMetrics: Hashable, Sendable {
     }
 }
 
-/// Why a command failed without a result. The cases are spelled like the error codes that clients get.
+/// Why a command failed without a result. The cases are spelled like the error codes that clients get. `crossshard` stays at zero: dashboards
+/// may name its metric.
 package enum FailureReason: Int, Hashable, Sendable, CaseIterable {
     case noshard, crossshard, unavailable, indeterminate, busy, diskfull, toolarge, stale
 
     init(_ failure: ServiceFailure) {
         switch failure {
         case .noShardForKey: self = .noshard
-        case .keysSpanShards: self = .crossshard
         case .unavailable: self = .unavailable
         case .indeterminate: self = .indeterminate
         case .busy: self = .busy

@@ -43,9 +43,6 @@ struct QueuedTransaction {
     /// The sources of the scripts in queued `SCRIPT LOAD` commands, by their hashes.
     private(set) var loadedScriptsByHash: [Bytes: Bytes] = [:]
     var hasSubscribeCommand: Bool = false
-    /// Whether the transaction selects another database, or has another command that shards support only from feature level 4 on. If the
-    /// leader runs the transaction like a script, it has to wait until the shard has that level.
-    var needsFeatureLevel4: Bool = false
     /// The scripts that the queued requests call, without duplicates.
     private(set) var scriptSources: [Procedure.Source] = []
     private var scriptSourceHashes: Set<Bytes> = []

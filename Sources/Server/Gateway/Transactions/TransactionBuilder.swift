@@ -60,7 +60,6 @@ struct TransactionBuilder {
             let database = try Database(selectedBy: arguments)
             client.transaction?.append(copy, keys: [])
             client.transaction?.databaseForNextRequest = database
-            if database != client.database { client.transaction?.needsFeatureLevel4 = true }
         default: try appendOrdinaryCommand(command, arguments, copy)
         }
     }
@@ -80,7 +79,6 @@ struct TransactionBuilder {
             try checkEveryKeyBelongsToAShard(command.keys.all)
             client.transaction?.append(copy, keys: command.keys.all)
             client.transaction?.parsedCommandByteCount += command.byteCount
-            if command.mustWaitForLevel4 { client.transaction?.needsFeatureLevel4 = true }
             if case .mutation = command { client.transaction?.hasWrites = true }
         } else {
             client.transaction?.append(copy, keys: [])

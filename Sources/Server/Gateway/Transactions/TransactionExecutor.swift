@@ -86,12 +86,11 @@ struct TransactionExecutor {
         let own = requests.map(\.own)
         let keys = queued.keys + client.watchedKeyVersions.map(\.key)
         let isLocal = gateway.service.shardPlacement(of: queued.keys) == .oneShard
-        var procedure = Procedure(
+        let procedure = Procedure(
             watched: client.watchedKeyVersions, requests: requests.map(\.words),
             sources: queued.scriptSources, database: client.database, isTransaction: true,
             replyVersion: UInt8(client.protocolVersion.rawValue),
             keys: isLocal ? queued.keys.prefix(1) + client.watchedKeyVersions.map(\.key) : keys, user: client.userNameForACLChecks)
-        procedure.needsFourthLevel = queued.needsFeatureLevel4
         let mustWait = queued.hasSubscribeCommand || gateway.service.shardCount > 1 && queued.hasKeyspaceWideCommand
         return dispatcher.beginCommand(
             mustWait ? .barrier : dispatcher.pipelineOrdering(of: procedure), as: queued.mustRunAsProcedure ? .script : .write, .transaction

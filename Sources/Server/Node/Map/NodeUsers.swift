@@ -1,7 +1,6 @@
 import DecreeClusterFile
 import DecreeGateway
 import DecreeNodeDirectory
-import DecreePaxos
 import DecreeRESP
 import DecreeReplica
 import DecreeRouting
@@ -254,10 +253,6 @@ actor NodeUsers {
         for _ in 0..<Self.attemptsMax {
             let stored: String?
             do { stored = try await table.access(isLocal: false).users } catch { return .refused("UNAVAILABLE \(error)") }
-            guard await !runtime.hasNode(below: .v3) else {
-                return .refused("ERR a node of an earlier release would not know of the change: upgrade all nodes, or edit the users' file")
-            }
-            let isUpgrading = await runtime.hasNode(below: .v4)
             if let stored { await follow(stored) }
             if request == .reloadFromFiles, let refusal = passwordGuard.refusal(ofLoading: files, over: changes.applied(to: files)) {
                 return .refused(refusal)
@@ -265,9 +260,6 @@ actor NodeUsers {
             var next = changes
             let reply: Reply
             do { reply = try next.apply(request, usersFromFiles: files) } catch { return .refused(error.text) }
-            if isUpgrading, case .set(let name, _) = request, let rule = next.ruleUnknownToOlderNodes(for: name) {
-                return .refused("ERR the rule \(rule.prefix(128)) needs decree \(FeatureLevel.v4.release): upgrade all nodes first")
-            }
             let text = JSONText.of(next)
             switch await table.replace(row: MapTable.usersKey, stored, with: text) {
             case .failure(let failure): return .refused(failure.text)

@@ -54,8 +54,8 @@ final class NodeRuntime {
             clock: RouterClock(
                 wallMilliseconds: { WallClock.microseconds() / 1000 },
                 now: { BootClock.now },
-                runAfter: { time, body in eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(time.nanoseconds), body) }))
-        router.enableCoordinator(with: parts.scripts.crossShardPort(on: eventLoop))
+                runAfter: { time, body in eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(time.nanoseconds), body) }),
+            crossShardPort: parts.scripts.crossShardPort(on: eventLoop))
         host.attach(router)
         let gateway = Gateway(
             loop: loop, shared: shared, service: router, clientPortAddress: node.listening(for: node.client), version: Version.text,
@@ -64,7 +64,6 @@ final class NodeRuntime {
         gateway.pubSub = transport.map { transport in
             PubSubExchange(
                 gateway, ownNodeID: node.id, ownProcessID: UInt64.random(in: 1 ... .max),
-                peerRunsOlderRelease: { [weak transport] in transport?.needsPlainPublications($0) ?? false },
                 send: { [weak transport] in transport?.send($0, to: $1) })
         }
         gateway.pubSub?.setPeers(nodes: cluster.nodes.map(\.id))
@@ -115,13 +114,6 @@ final class NodeRuntime {
 
     /// The peers heard from in the last five seconds, which is longer than most restarts take.
     var heardPeers: Set<NodeID> { shards.transport?.peers(heardWithin: .seconds(5)) ?? [] }
-
-    /// Whether any node is known to be below `level`. The map's level covers its replicas, even those that are down. The transport knows
-    /// the levels of the other nodes that it has connected to.
-    func hasNode(below level: FeatureLevel) -> Bool {
-        let mapLevel = shards.router?.clusterMapGroupExecutor?.featureLevel ?? 0
-        return (1..<level.rawValue).contains(mapLevel) || shards.transport?.hasPeer(below: level) == true
-    }
 
     /// Runs test reads on the shards of `Readiness.doubts`, and on those whose keys may not have arrived yet. `completion` gets nil if the
     /// node is stopping.

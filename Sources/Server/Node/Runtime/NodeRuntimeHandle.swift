@@ -184,11 +184,6 @@ final class NodeRuntimeHandle: Sendable {
         return try? await answer?.get()
     }
 
-    /// Whether some node is known to run a release below this level.
-    func hasNode(below level: FeatureLevel) async -> Bool {
-        (try? await first.eventLoop.submit { [first] in first.value.hasNode(below: level) }.get()) ?? false
-    }
-
     /// May be called on any thread.
     func report() -> EventLoopFuture<NodeReport> {
         let report = first.eventLoop.makePromise(of: NodeReport.self)

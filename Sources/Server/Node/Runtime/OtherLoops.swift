@@ -34,7 +34,6 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     private let owner: Int
     private unowned let shards: NodeShards
     /// Cached from the latest reply, since only the owner's loop may query the shard.
-    private(set) var featureLevel: UInt16 = 0
     private(set) var hasLocalTable: Bool = false
     private var reads: SharedReads?
 
@@ -55,11 +54,10 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
             let there = members[owner]
             let executor = there.table.executors[ordinal]
             executor.execute(command, isLocal: isLocal, connection: connection) {
-                [loop = there.loop, level = executor.featureLevel, hasTable = executor.hasLocalTable, reads = there.sharedReads[ordinal]]
+                [loop = there.loop, hasTable = executor.hasLocalTable, reads = there.sharedReads[ordinal]]
                 reply
                 in
                 loop.post(to: origin) {
-                    caller.value.shard.featureLevel = level
                     caller.value.shard.hasLocalTable = hasTable
                     caller.value.shard.reads = reads
                     caller.value.completion(reply)

@@ -87,8 +87,7 @@ final class Coordinator {
     /// Makes all later transaction numbers higher than `floor`. A shard has reported that it refuses to prepare numbers up to that one.
     func skipTransactionNumbers(through floor: UInt64) { lastTransactionNumber = max(lastTransactionNumber, floor) }
 
-    /// Executes the command atomically across its shards. If a shard's feature level is too low for two-phase commit, nothing happens, and
-    /// the reply is `ServiceReply.crossShardUnsupported`.
+    /// Executes the command atomically across its shards.
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping Completion) {
         guard case .mutation(let mutation) = command else {
             return CrossShardCommand(command, of: connection, self, completion: completion).begin()
@@ -114,7 +113,7 @@ final class Coordinator {
         // other writes of the same keys.
         UnresponsiveShardWait(write, self) { [self] failure in
             guard let failure else { return writeQueues.add(write) }
-            if failure != .crossShardUnsupported { transactionCounts.failed += 1 }
+            transactionCounts.failed += 1
             write.completion(failure)
         }.begin()
     }
@@ -190,7 +189,6 @@ extension Command {
 }
 
 extension ServiceReply {
-    static let crossShardUnsupported: ServiceReply = .failed(.featureLevelNotReached(.v3))
     static let shardNotAnswering: ServiceReply = .failed(.unavailable("a shard of these keys does not answer: nothing happened"))
 
     static func scriptError(_ text: String) -> ServiceReply { .outcome(.value(Procedure.reply(error: text))) }

@@ -8,7 +8,6 @@ import DecreeShardState
 /// shard that got the prepare.
 final class CoordinatorShardLinks {
     private struct LinkState {
-        var supportsTransactions: Bool = false
         var requestsInFlight: Int = 0
         /// Since when the shard has had requests in flight without answering any. Nil once it has answered the last one.
         var silentSince: Instant?
@@ -36,8 +35,6 @@ final class CoordinatorShardLinks {
         stateByShardName[shard]?.silentSince.map { clock.now() - $0 > Self.unresponsiveThreshold } ?? false
     }
 
-    func supportsLockRenewals(_ shard: String) -> Bool { executorForShardName(shard)?.featureLevel ?? 0 >= FeatureLevel.v4.rawValue }
-
     /// Renews the transaction's locks or prepare in this shard, by sending an empty read that carries the transaction's id. The answer also
     /// shows that the shard is responsive while another request is still waiting there.
     func keepTransactionAlive(_ id: TransactionID, at shard: String) {
@@ -56,21 +53,14 @@ final class CoordinatorShardLinks {
         let sentAt = clock.now()
         send(.query(.part(read)), to: shard) { [self] reply in
             stateByShardName[shard]?.lastReadDuration = clock.now() - sentAt
-            if case .outcome(.integer) = reply { return completion(.crossShardUnsupported) }
-            if case .outcome = reply { stateByShardName[shard]?.supportsTransactions = true }
             completion(reply)
         }
     }
 
-    /// Checks that the shards support two-phase commit and are responsive. `completion` gets nil, or the first failure. A test read goes
-    /// only to shards that have stopped answering or whose support is unknown, or to all shards with `asksAll`.
+    /// Checks that the shards are responsive. `completion` gets nil, or the first failure. A test read goes only to shards that have
+    /// stopped answering, or to all shards with `asksAll`.
     func checkAvailability(_ shards: [String], alwaysProbes asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
-        let doubted: [String] = shards.filter { shard in
-            let takesPart: Bool =
-                stateByShardName[shard]?.supportsTransactions == true
-                || executorForShardName(shard)?.featureLevel ?? 0 >= FeatureLevel.v3.rawValue
-            return asksAll || !takesPart || isSilent(shard)
-        }
+        let doubted = shards.filter { asksAll || isSilent($0) }
         gatherReplies(doubted.count) { index, done in
             read(PartRead(), at: doubted[index], completion: done)
         } then: { replies in

@@ -67,14 +67,12 @@ final class CrossShardCommand: CoordinatorTask {
     private var attemptCount: Int = 0
     private var conflictCount: Int = 0
     /// Whether the command has to be executed at the coordinator, although it could be split by shard. That is so if a read's answer was
-    /// too large for the reply to a prepare, or if a shard's feature level is too low for the command. Execution at the coordinator avoids
-    /// both problems, since the shards then only read and write rows.
+    /// too large for the reply to a prepare. The shards then only read and write rows.
     private var mustRunAtCoordinator: Bool = false
     /// Whether a leader has refused a prepare as busy, as it does while a running script has reserved one of the keys. Later attempts then
     /// lock their keys first, since a lock request waits for the script instead of being refused.
     private var wasBlockedByScript: Bool = false
     private var firstRefusedAt: Instant?
-    private var longestExecutionTime: TimeSpan = .zero
     /// Whether the command is expected only to read, so that shared locks are enough. That holds for a read command, and for a script whose
     /// recent executions wrote nothing.
     private var isExpectedReadOnly: Bool
@@ -87,8 +85,7 @@ final class CrossShardCommand: CoordinatorTask {
     private var phase: Phase = .notStarted
 
     init(_ command: Command, of connection: ConnectionID, _ coordinator: Coordinator, completion: @escaping (ServiceReply) -> Void) {
-        // Switch the command to the Redis-compatible behaviour that feature level 3 added (`Corrections`). A shard's leader normally does
-        // that. It is safe here, since only shards at level 3 or higher take part in two-phase commits.
+        // A shard's leader normally does this.
         self.command = Corrections.applied(to: command)
         self.connection = connection
         self.coordinator = coordinator
@@ -240,12 +237,10 @@ final class CrossShardCommand: CoordinatorTask {
 
     private func executeCommand(on view: CrossShardRowView, _ attempt: TransactionAttempt) {
         guard view.readFailure == nil else { return handleExecutionResult(nil, view, attempt) }
-        let runsSince = coordinator.clock.now()
         let killCalls = scriptKillCallsAtStart ?? coordinator.commandRunner.scriptKillCallCount
         if isScript { scriptKillCallsAtStart = killCalls }
         phase = .executing(attempt, view)
         coordinator.commandRunner.run(command, rows: view, killCalls: killCalls) { [self] result in
-            longestExecutionTime = max(longestExecutionTime, coordinator.clock.now() - runsSince)
             phase = .fetchingRows(attempt, view)
             if isScriptKilled, result?.writes.isEmpty != false || view.isDryRun {
                 view.failAllReads(.finalReply(.scriptError(Procedure.killedText)))
@@ -318,7 +313,7 @@ final class CrossShardCommand: CoordinatorTask {
             [self] failure in
             if let failure { return handleSetback(AttemptSetback(failure), releasing: attempt) }
             phase = .awaitingLocks(attempt)
-            attempt.acquireLocks(locks, expectedRunTime: longestExecutionTime) { [self] setback in
+            attempt.acquireLocks(locks) { [self] setback in
                 phase = .awaitingShards(attempt)
                 if let setback { handleSetback(setback, releasing: attempt) } else { then() }
             }
@@ -334,9 +329,6 @@ final class CrossShardCommand: CoordinatorTask {
         let isOver = attemptCount >= Self.guaranteedAttemptCount && coordinator.clock.now() >= deadline
         switch setback {
         case .finalReply(let reply) where reply.isTooLarge && !mayWrite && readNeedsTwoPhaseCommit && !mustRunAtCoordinator:
-            mustRunAtCoordinator = true
-            beginAttempt()
-        case .finalReply(let reply) where reply == .failed(.featureLevelNotReached(.v4)) && !mustRunAtCoordinator:
             mustRunAtCoordinator = true
             beginAttempt()
         case .finalReply(let reply): finish(reply)
@@ -368,7 +360,6 @@ final class CrossShardCommand: CoordinatorTask {
     private func finish(_ reply: ServiceReply, hasWritten: Bool = false) {
         coordinator.unregister(task: taskNumber)
         switch reply {
-        case .crossShardUnsupported: break
         case .outcome where hasWritten: coordinator.transactionCounts.committed += 1
         case .failed, .outcome(.failed): coordinator.transactionCounts.failed += 1
         case .outcome: coordinator.transactionCounts.succeededReadOnly += 1

@@ -100,9 +100,8 @@ final class CrossShardRowView: ProcedureRows {
         dryRunsLeft = mayGuess ? Self.dryRunsMax : 0
     }
 
-    /// Commands at the coordinator always behave as at feature level 3, whatever the shards' levels are. That is safe, since the shards get
-    /// the resulting rows instead of the commands, and each accepts only what its own level allows.
-    var featureLevel: UInt16 { FeatureLevel.v3.rawValue }
+    /// The shards get the resulting rows instead of the commands, so their own levels do not matter.
+    var featureLevel: UInt16 { FeatureLevel.floor.rawValue }
 
     private var shardLayout: ShardLayout { transactionAttempt.shardLayout }
 

@@ -58,9 +58,8 @@ final class LibraryChangeQueue: CoordinatorTask {
             if let failure { return failWaitingRequests(failure) }
             let shard = attempt.shardLayout.servingShard(of: key) ?? ""
             coordinator.shardLinks.checkAvailability([shard]) { [self] failure in
-                // A shard below feature level 3 has no locks, so the changes run without one.
-                if let failure { return failure == .crossShardUnsupported ? applyNextBatch { $0(true) } : failWaitingRequests(failure) }
-                attempt.acquireLocks([shard: ReadWriteSet([key], isExclusive: true)], expectedRunTime: coordinator.keyHandOverTimeout) {
+                if let failure { return failWaitingRequests(failure) }
+                attempt.acquireLocks([shard: ReadWriteSet([key], isExclusive: true)]) {
                     [self] setback in
                     guard let setback else { return applyNextBatch { Self.unlock(attempt, in: shard, then: $0) } }
                     attempt.releaseLocks()

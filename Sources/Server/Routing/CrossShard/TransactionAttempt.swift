@@ -60,20 +60,17 @@ final class TransactionAttempt {
     /// transaction without the coordinator.
     func renewLocksAndPrepares() { for shard in shardsWithLocksOrPrepares { shardLinks.keepTransactionAlive(id, at: shard) } }
 
-    /// Takes the locks shard by shard, in the order of the shards' names, so that transactions can't deadlock. A leader below feature level
-    /// 4 can't renew locks. So it is asked for a longer lifetime, which covers locking the remaining shards and running the command.
-    func acquireLocks(_ locks: [String: ReadWriteSet], expectedRunTime runTime: TimeSpan, completion: @escaping (AttemptSetback?) -> Void) {
+    /// Takes the locks shard by shard, in the order of the shards' names, so that transactions can't deadlock.
+    func acquireLocks(_ locks: [String: ReadWriteSet], completion: @escaping (AttemptSetback?) -> Void) {
         guard let shard = locks.keys.min(), let readWriteSet = locks[shard] else { return completion(nil) }
         invariant(!hasSentPrepares && lockedShards.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
         lockedShards.append(shard)
-        let unrenewed: TimeSpan =
-            shardLinks.supportsLockRenewals(shard) ? .zero : runTime * 2 + Self.lockTimeToLive / 2 * Int64(locks.count - 1)
         shardLinks.sendTwoPhaseCommand(
-            .lock(id, readWriteSet, milliseconds: UInt32(clamping: Int64((Self.lockTimeToLive + unrenewed).milliseconds))), to: shard
+            .lock(id, readWriteSet, milliseconds: UInt32(clamping: Int64(Self.lockTimeToLive.milliseconds))), to: shard
         ) {
             [self] reply in
             guard reply == .outcome(.done) else { return completion(setbackAfterRefusal(reply.withIndeterminateAsUnavailable)) }
-            acquireLocks(locks.filter { $0.key != shard }, expectedRunTime: runTime, completion: completion)
+            acquireLocks(locks.filter { $0.key != shard }, completion: completion)
         }
     }
 

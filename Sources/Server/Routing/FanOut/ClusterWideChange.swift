@@ -94,7 +94,7 @@ final class ClusterWideChange {
     }
 
     /// Sends a change of the function libraries to a new shard that is still waiting for its keys, and ignores a failure. The split itself
-    /// might not bring the change: release 0.2.0 copies the libraries only when a split starts, and a split can be cancelled.
+    /// might not bring the change, since it can be cancelled.
     private func sendLibraryChangeBestEffort(to receiver: ShardDescription) {
         unfinishedShardCount += 1
         executorForShard(receiver.id).execute(.mutation(mutation.idempotentForm), isLocal: false) { [self] _ in

@@ -4,7 +4,7 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// A command for keys of several shards, split into one command for each shard. It also merges their replies into one. Each part is atomic
+/// A read of keys of several shards, split into one read for each shard. It also merges their replies into one. Each part is atomic
 /// within its shard, but the whole command is not.
 struct FanOutCommand {
     struct ShardPart {
@@ -18,21 +18,17 @@ struct FanOutCommand {
 
     let shardParts: [ShardPart]
     private let replyForm: ReplyForm
-    let isMutation: Bool
     private let keyCount: Int
 
     /// Returns nil if the command has to be atomic as a whole, and so can't be split. `ordinals` has the index of each key's shard.
     init?(_ command: Command, keys: [[UInt8]], ordinals: [Int]) {
         invariant(keys.count == ordinals.count, "every key has a shard")
-        let operation = command.operation as? any SplitsByShard
+        let operation = command.operation as? any SplitsByShard & ReadOperation
         guard operation != nil || command == .query(.modifiedSlots(keys: keys)) else { return nil }
         func make(_ keys: [Key]) -> Command {
-            guard let part = operation.map({ type(of: $0).init(keys: keys) }) else { return .query(.modifiedSlots(keys: keys)) }
-            return (part as? any WriteOperation).map { .mutation(.write($0)) } ?? (part as? any ReadOperation).map { .query(.read($0)) }
-                ?? command
+            .query(operation.map { .read(type(of: $0).init(keys: keys)) } ?? .modifiedSlots(keys: keys))
         }
         replyForm = operation.map { type(of: $0).answersPerKey ? .valuePerKey : .sumOfCounts } ?? .versionPerKey
-        isMutation = operation is any WriteOperation
         keyCount = keys.count
         let positionsByOrdinal = Dictionary(grouping: ordinals.indices) { ordinals[$0] }
         shardParts = positionsByOrdinal.sorted { $0.key < $1.key }.map { ordinal, positions in
@@ -67,7 +63,7 @@ struct FanOutCommand {
         var whole = [Item?](repeating: nil, count: keyCount)
         for (part, reply) in zip(shardParts, replies) {
             guard case .outcome(let own) = reply, let values = items(own), values.count == part.originalKeyIndexes.count else {
-                return overallFailure(reply, among: replies)
+                return overallFailure(reply)
             }
             for (position, value) in zip(part.originalKeyIndexes, values) { whole[position] = value }
         }
@@ -78,17 +74,15 @@ struct FanOutCommand {
         invariant(replies.count == shardParts.count, "every part has one reply")
         var sum: Int64 = 0
         for reply in replies {
-            guard case .outcome(.integer(let number)) = reply else { return overallFailure(reply, among: replies) }
+            guard case .outcome(.integer(let number)) = reply else { return overallFailure(reply) }
             sum &+= number
         }
         return .outcome(.integer(sum))
     }
 
-    /// Returns the error of the whole command, given one part's failed or malformed `reply`. A write is reported as indeterminate if any of
-    /// its parts may have been applied.
-    private func overallFailure(_ reply: ServiceReply, among replies: [ServiceReply]) -> ServiceReply {
-        if isMutation, replies.contains(where: { !$0.isDefiniteFailure }) { return .failed(.partlyApplied) }
-        return reply.isDefiniteFailure ? reply : .failed(.unavailable("a shard's answer does not fit the command"))
+    /// Returns the error of the whole command, given one part's failed or malformed `reply`.
+    private func overallFailure(_ reply: ServiceReply) -> ServiceReply {
+        reply.isDefiniteFailure ? reply : .failed(.unavailable("a shard's answer does not fit the command"))
     }
 }
 

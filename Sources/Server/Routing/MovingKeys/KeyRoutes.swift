@@ -170,7 +170,6 @@ final class KeyRoutes {
 /// Stands in for a shard that has been removed from the cluster. A shard is removed only when it has no keys and no open transactions. So
 /// this acknowledges late commits and aborts, and refuses everything else.
 private final class RemovedShard: CommandExecutor {
-    var featureLevel: UInt16 { 0 }
     var hasLocalTable: Bool { false }
     var waitingCommands: [WaitingCommand] { [] }
 

@@ -50,7 +50,6 @@ final class MovingKeysExecutor: CommandExecutor {
         (isLocal ? localReadRoute : leaderRoute).locateKeys(completion: completion)
     }
 
-    var featureLevel: UInt16 { min(destinationExecutor().featureLevel, leaderRoute.servingShardExecutor.featureLevel) }
     var hasLocalTable: Bool { destinationExecutor().hasLocalTable && leaderRoute.servingShardExecutor.hasLocalTable }
     // Empty, since each underlying shard lists its own waiting commands for `DECREE WAITS`.
     var waitingCommands: [WaitingCommand] { [] }

@@ -8,9 +8,6 @@ import DequeModule
 /// accepts an answer only for a connection's oldest unanswered query. If that query has to be sent again, so are all later ones.
 final class PendingQueries {
     var localReplicaHasReadLease = false
-    /// Whether answers are accepted out of order, which is so below feature level 4. Leaders before release 0.4.0 answer short reads ahead
-    /// of an earlier long one, and resending the short reads after each long one would take too long.
-    var acceptsAnswersInAnyOrder = true
     /// The node to which queries are sent if the local replica can't answer them. Nil while no leader is known, or during the delay before
     /// a retry.
     var leader: NodeID?
@@ -141,7 +138,7 @@ final class PendingQueries {
     /// if the query is unknown, or if the answer is out of order and is discarded.
     func acceptAnswer(forToken token: UInt64, from replica: NodeID) -> PendingQuery? {
         guard let pending = self[token] else { return nil }
-        guard acceptsAnswersInAnyOrder || pending.isAnswerInOrder(token, from: replica) else {
+        guard pending.isAnswerInOrder(token, from: replica) else {
             if pending.matchesLastSend(token, to: replica) { pending.lastSend = nil }
             advancePipeline(pending.pipeline)
             return nil

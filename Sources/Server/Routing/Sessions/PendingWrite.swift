@@ -15,7 +15,7 @@ final class PendingWrite {
     var encodedByteCount: Int = 0
     var lastSentAt: Instant = .zero
     /// The sequence number of the same connection's earlier write, which has to be applied before this one, or 0 if there is none. Nil if
-    /// the write instead waits for the previous write of the whole session, as it does below feature level 4.
+    /// the write instead waits for the previous write of the whole session.
     var predecessorSequence: UInt64?
     /// Whether the leader has reported that the write is in its queue. It is reset whenever all unanswered writes are sent again.
     var isQueuedAtLeader: Bool = false
@@ -37,12 +37,11 @@ final class PendingWrite {
         if case .procedure = mutation { outcome == .transaction(nil) } else { false }
     }
 
-    /// Returns the mutation to send to a leader at this feature level. The first attempt identifies scripts only by their hashes, and later
+    /// The mutation to send now. The first attempt identifies scripts only by their hashes, and later
     /// attempts carry their source too.
-    func mutationForNextAttempt(at level: FeatureLevel) -> Mutation {
+    var mutationForNextAttempt: Mutation {
         guard case .procedure(var procedure) = mutation else { return mutation }
         if totalSendCount == 0 { procedure.dropTexts() }
-        if level < .v6 { procedure.notes = [] }
         return .procedure(procedure)
     }
 

@@ -45,8 +45,6 @@ final class ShardClient {
 
     private let localNode: NodeID
     private var leaderSearch: LeaderSearch
-    /// A feature level that the shard is known to have reached.
-    var featureLevel: FeatureLevel = .v1 { didSet { pendingQueries.acceptsAnswersInAnyOrder = featureLevel < .v4 } }
     /// Called with the writes that have waited in the shard's log for longer than the request timeout, so that they can be cancelled.
     var onDeferredWritesOverdue: ([CommandID]) -> Void = { _ in }
     private let clientErrors: ShardClientErrors
@@ -135,9 +133,7 @@ final class ShardClient {
             return completion(.failed(clientErrors.behindFormerSession))
         }
         openSessionIfNeeded()
-        if pendingWrites.nextNumber - max(pendingWrites.lowestUnansweredNumber, lastKeepSession.queued) >= Sessions.outcomesMax / 2,
-            featureLevel >= .v7
-        {
+        if pendingWrites.nextNumber - max(pendingWrites.lowestUnansweredNumber, lastKeepSession.queued) >= Sessions.outcomesMax / 2 {
             queueKeepSession()
         }
         _ = pendingWrites.append(
@@ -244,12 +240,12 @@ final class ShardClient {
                 continue
             }
             guard session.isOpen || write.opensSession else { return }
-            let isOrdered = featureLevel >= .v7 && write.connection.isRealClientConnection
+            let isOrdered = write.connection.isRealClientConnection
             let lastDeferred = isOrdered ? deferredWrites.lastSequence(of: write.connection, in: id) : 0
-            let previous = sendPass.recordSend(write, in: pendingWrites, lastDeferred: lastDeferred, at: featureLevel)
+            let previous = sendPass.recordSend(write, in: pendingWrites, lastDeferred: lastDeferred)
             if sendPass.skips(write, at: number) { continue }
-            var mutation = write.mutationForNextAttempt(at: featureLevel)
-            if write.keepsSession, featureLevel >= .v7, number > pendingWrites.lowestUnansweredNumber {
+            var mutation = write.mutationForNextAttempt
+            if write.keepsSession, number > pendingWrites.lowestUnansweredNumber {
                 mutation = .keepSession(unanswered: Array(pendingWrites.unansweredNumbers.prefix { $0 < number }))
                 // Other writes are in flight around this one, so its refusal says nothing about them (`handleLostSession`).
                 write.predecessorSequence = 0
@@ -328,7 +324,7 @@ final class ShardClient {
             // Each refusal of a long transaction costs the shard's tables some time. The writes behind many of them are in a backlog that
             // moves, and must not time out.
             if outcome == .failed(.takesLong), !exchange(&write.wasRefusedAsLong, with: true) { lastWriteProgressAt = timing.now }
-            if outcome == .failed(.sessionFull), featureLevel >= .v7, pendingWrites.hasGaps, pendingWrites[lastKeepSession.queued] == nil {
+            if outcome == .failed(.sessionFull), pendingWrites.hasGaps, pendingWrites[lastKeepSession.queued] == nil {
                 queueKeepSession()
             }
             if outcome == .failed(.takesLong) { allowsPartialRetries = true }

@@ -21,9 +21,6 @@ struct WriteSendPass {
     private(set) var sendWindowStartSequence: UInt64
     /// The sequence number of the write that was sent last, or 0.
     private var lastSentSequence: UInt64 = 0
-    /// The sequence number of the last sent write whose outcome the shard stores for retries. It stores none for the commands that open and
-    /// renew the session.
-    private var lastSequenceWithStoredOutcome: UInt64 = 0
     private var lastSequenceByConnection: [ConnectionID: UInt64] = [:]
     /// When `lastSequenceByConnection` has this many entries, those whose write has been answered are removed.
     private var connectionPruneThreshold: Int = initialPruneThreshold
@@ -59,13 +56,13 @@ struct WriteSendPass {
     /// Records the write at `nextSequenceToSend` as sent. Returns two sequence numbers, each 0 if there is none. `message` is that of the
     /// write sent just before. `command` is that of the write which replicas have to apply before this one.
     ///
-    /// From feature level 4 on, writes of different connections can overtake each other, so `command` is the previous write of the same
+    /// Writes of different connections can overtake each other, so `command` is the previous write of the same
     /// connection. For the steps of a two-phase commit it is always 0, since their coordinator awaits each answer.
     ///
     /// `lastDeferred` is the connection's last write that is in the log but not executed yet, or 0. It is no longer in `writes`, but this
     /// write still must not overtake it.
     mutating func recordSend(
-        _ write: PendingWrite, in writes: PendingRequestRing<PendingWrite>, lastDeferred: UInt64, at level: FeatureLevel
+        _ write: PendingWrite, in writes: PendingRequestRing<PendingWrite>, lastDeferred: UInt64
     ) -> (
         message: UInt64, command: UInt64
     ) {
@@ -76,7 +73,7 @@ struct WriteSendPass {
         let message = lastSentSequence
         // The leader may have applied a skipped write meanwhile, and would then refuse a message that names it.
         if partial == nil || !skips(write, at: number) { lastSentSequence = number }
-        guard write.completion != nil else { return (message, level >= .v4 ? 0 : lastSequenceWithStoredOutcome) }
+        guard write.completion != nil else { return (message, 0) }
         if case .twoPhase = write.mutation {
             write.predecessorSequence = 0
             return (message, 0)
@@ -85,9 +82,7 @@ struct WriteSendPass {
             lastSequenceByConnection = lastSequenceByConnection.filter { writes[$0.value] != nil }
             connectionPruneThreshold = max(2 * lastSequenceByConnection.count, Self.initialPruneThreshold)
         }
-        let ofSession = exchange(&lastSequenceWithStoredOutcome, with: number)
         let ofConnection = lastSequenceByConnection.updateValue(number, forKey: write.connection) ?? 0
-        guard level >= .v4 else { return (message, ofSession) }
         write.predecessorSequence = max(writes[ofConnection] == nil ? 0 : ofConnection, lastDeferred < number ? lastDeferred : 0)
         return (message, write.predecessorSequence ?? 0)
     }

@@ -143,11 +143,6 @@ private final class ServerSendHook {
 }
 
 extension ShardAccess: CommandExecutor {
-    /// The shard's feature level, or 0 if it is unknown. Without a replica, a level below 4 counts as unknown, since leaders report their
-    /// level to other nodes only from level 4 on.
-    package var featureLevel: UInt16 {
-        localReplicaServer?.featureLevel ?? (shardClients.featureLevel >= .v4 ? shardClients.featureLevel.rawValue : 0)
-    }
     package var hasLocalTable: Bool { localReplicaServer?.hasLocalTable ?? false }
     package var waitingCommands: [WaitingCommand] { localReplicaServer?.waitingCommands ?? shardClients.waitingCommands }
 

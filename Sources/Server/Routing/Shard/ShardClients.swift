@@ -12,8 +12,8 @@ package final class ShardClients: ClientPort {
     /// The client for plain commands, and for scripts that are pipelined among them.
     private let mainClient: ShardClient
     private let writeGatherer: WriteGatherer
-    /// The client for scripts that are not pipelined among plain commands. They have their own session because, below feature level 4, a
-    /// slow script holds up all later commands of its session. Nil until first used.
+    /// The client for scripts that are not pipelined among plain commands. Their own session keeps them from using up the
+    /// others' limit on pending commands. Nil until first used.
     private var procedureClient: ShardClient?
     /// The client for the lock and prepare requests of two-phase commits, which can block at the leader. Nil until first used.
     private var lockClient: ShardClient?
@@ -55,11 +55,11 @@ package final class ShardClients: ClientPort {
     }
 
     package func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        featureLevelGate.execute(featureLevel >= .v7 ? command : command.withoutBatchPositions, of: connection, completion: completion)
+        featureLevelGate.execute(command, of: connection, completion: completion)
     }
 
     func dispatchWithoutLevelCheck(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        if case .mutation(.write(let write)) = command, featureLevel >= .v6, connection.isRealClientConnection, SharedWrites.admits(write) {
+        if case .mutation(.write(let write)) = command, connection.isRealClientConnection, SharedWrites.admits(write) {
             return writeGatherer.add(write, of: connection, completion: completion)
         }
         flushBatchedWrites()
@@ -67,14 +67,6 @@ package final class ShardClients: ClientPort {
         case .mutation(let mutation): client(for: mutation).write(mutation, of: connection, completion: completion)
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
             existingOrNewClient(&longPollClient, isLongPolling: true).query(.read(read), completion: completion)
-        case .query(.keyCounts) where featureLevel < .v4:
-            // A leader of an older release would close the connection on a `keyCounts` query. So send `databaseSizes` first. A newer leader
-            // reports its feature level along with that answer, and only then is it sent `keyCounts`.
-            mainClient.query(.databaseSizes, of: connection) { [weak self] reply in
-                guard let self, featureLevel >= .v4, case .outcome = reply else { return completion(reply) }
-                mainClient.query(.keyCounts, of: connection, completion: completion)
-            }
-        case .query(.script) where featureLevel < .v6: completion(.outcome(ScriptRead.needsEntry))
         case .query(let query): mainClient.query(query, of: connection, completion: completion)
         }
     }
@@ -100,14 +92,11 @@ package final class ShardClients: ClientPort {
         }
     }
 
-    private func cancelDeferredWrites(_ ids: [CommandID]) {
-        if featureLevel >= .v4 { execute(.mutation(.cancel(ids)), of: .nodeInternal) { _ in } }
-    }
+    private func cancelDeferredWrites(_ ids: [CommandID]) { execute(.mutation(.cancel(ids)), of: .nodeInternal) { _ in } }
 
     private func existingOrNewClient(_ stored: inout ShardClient?, isLongPolling: Bool = false) -> ShardClient {
         if let client = stored { return client }
         let client = ShardClient(settings, timing, isLongPolling: isLongPolling, send: send)
-        client.featureLevel = featureLevel
         client.onDeferredWritesOverdue = { [unowned self] in cancelDeferredWrites($0) }
         client.updateLeader(leader, isNotMember: isNodeOutsideGroup)
         stored = client
@@ -128,13 +117,12 @@ package final class ShardClients: ClientPort {
     package func raiseFeatureLevel(to level: FeatureLevel) {
         guard level > featureLevel else { return }
         featureLevel = level
-        for client in [mainClient] + secondaryClients { client.featureLevel = level }
+        featureLevelGate.tick()
     }
 
     package func learnLeaderFromStatus(_ status: GroupStatus?) {
         mainClient.pendingQueries.localReplicaHasReadLease = status?.readsUnder != nil && status?.leads == nil
         updateLeader(status?.leader, isNotMember: status?.isMember != true)
-        featureLevelGate.updateGroupStatus(status)
     }
 
     package func updateLeader(_ leader: NodeID?, isNotMember: Bool) {
@@ -160,8 +148,9 @@ package final class ShardClients: ClientPort {
             if hasLost { onKeysChanged(nil) }
         }
         if keyChangeSubscription.takeDueClientCacheFlush(at: timing.now) { onKeysChanged(nil) }
-        featureLevelGate.tick()
         mainClient.tick()
+        // After the main client, so that held commands fail with the reason why their query for the level has failed.
+        featureLevelGate.tick()
         for client in secondaryClients { client.tick() }
     }
 

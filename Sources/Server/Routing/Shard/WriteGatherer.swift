@@ -51,7 +51,7 @@ final class WriteGatherer {
         }
         // Switch the writes to the Redis-compatible behaviour of newer feature levels (`Corrections`). The leader normally does that, but
         // would have to decode each write. It is safe here, since writes are gathered only at a level that is high enough.
-        let shared = SharedWrites(writes.map { Corrections.applied(to: $0, atLevel: Corrections.neededLevel) })
+        let shared = SharedWrites(writes.map(Corrections.applied))
         let completions = completions
         writes.removeAll(keepingCapacity: true)
         self.completions.removeAll(keepingCapacity: true)

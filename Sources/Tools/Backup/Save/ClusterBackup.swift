@@ -62,7 +62,7 @@ package struct ClusterBackup {
     /// The shards that may lack writes. With `needsLeaders`, any log that was fetched came from a leader. Without it, the backup uses
     /// whichever nodes answer.
     private func incomplete(_ status: ClusterStatus) -> [String] {
-        status.shardNames.filter { status.leader(of: $0) == nil && !(needsLeaders && status.backupNeedsLog(of: $0)) }
+        status.shardNames.filter { status.leader(of: $0) == nil && !(needsLeaders && status.backupNeedsLogs) }
     }
 
     private func finish(_ status: ClusterStatus, began: UInt64) {

@@ -97,7 +97,10 @@ final class ConnectedNodes: BackupSource {
     }
 
     private func gather(from node: String) throws(ExitFailure) -> ClusterStatus {
-        let status = try ClusterStatus.gather(from: access.at(node)) { if $0.isAccessDenied { isRefused = true } }
+        // Releases are checked only at the first contact, so that an old node that starts later does not end a continuous backup.
+        let status = try ClusterStatus.gather(from: access.at(node), allowsOldReleases: identity != nil) {
+            if $0.isAccessDenied { isRefused = true }
+        }
         guard let identity else { return status }
         guard identity.name == status.cluster, node == endpoint || confirmed[node] != nil || identity.fits(ClusterIdentity(status)) else {
             throw .unavailable("\(node) leads to another cluster now, named \(status.cluster)")

@@ -1,7 +1,6 @@
 package import DecreeClient
 import DecreeClusterFile
 import DecreeNodeDirectory
-import DecreePaxos
 import DecreeSQLite
 import DecreeSharding
 import DecreeStatus
@@ -56,9 +55,6 @@ package final class ContinuousBackup {
     /// Runs until an error occurs that waiting can't fix.
     package func run() throws {
         let status = try source.status()
-        if let old = status.nodes.first(where: { $0.status.map { $0.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue } ?? false }) {
-            throw ExitFailure.configuration("\(old.name) runs a release that does not serve its log: upgrade all nodes first")
-        }
         let names = try failing { try FileLookup.names(in: out) }
         if let other = names.first(where: {
             !["LOCK", "lost+found", FollowManifest.deletingFolderName].contains($0) && !FollowManifest.isGeneration($0)

@@ -63,7 +63,7 @@ struct OfferedSnapshot {
         }
     }
 
-    /// Asks the node to check its own files. A node of an older release refuses that.
+    /// Asks the node to check its own files.
     func reportDamage(meanwhile: () throws -> Void) throws {
         _ = try source.ask(node, ["SNAPSHOT", "CHECK", shard, String(slot.rawValue)], seconds: Self.readingSeconds, meanwhile: meanwhile)
     }

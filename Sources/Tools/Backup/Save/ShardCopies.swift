@@ -82,7 +82,7 @@ package final class ShardCopies {
         var finishPrevious: () throws -> Void = {}
         for shard in status.newestShards {
             let download = SnapshotDownload(shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, environment) {
-                if self.status.backupNeedsLog(of: shard.name) { self.follow(shard.name, after: $0.slot, at: $0.node) }
+                if self.status.backupNeedsLogs { self.follow(shard.name, after: $0.slot, at: $0.node) }
             }
             let copied = try download.copy(meanwhile: keepUp)
             try finishPrevious()
@@ -145,9 +145,6 @@ package final class ShardCopies {
             throw .unavailable("keys have moved between shards during the backup, or it began during an election: run this again")
         }
         guard !hasNewRange else { throw ClusterStatus.keysAreMoving }
-        guard status.shardNames.count > 1, let shard = status.shardNames.first(where: { logs[$0] == nil && last.takesTransactions($0) })
-        else { return }
-        throw .unavailable("\(shard) was upgraded during the backup, which may lack parts of its transactions: run this again")
     }
 
     /// Throws unless lost keys explain why the files are inconsistent. The files of a cluster that has lost keys always are.
@@ -176,16 +173,8 @@ package final class ShardCopies {
 }
 
 extension ClusterStatus {
-    /// Whether the backup must fetch the shard's log. A release without `DECREE LOG` keeps its groups below the feature level of
-    /// cross-shard transactions, so their logs are not needed.
-    func backupNeedsLog(of shard: String) -> Bool {
-        let isNew = replicas(of: shard).allSatisfy { $0.node.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.v3.rawValue }
-        return shardNames.count > 1 && (isNew || takesTransactions(shard))
-    }
-
-    fileprivate func takesTransactions(_ shard: String) -> Bool {
-        replicas(of: shard).contains { $0.replica.featureLevel ?? 0 >= FeatureLevel.v3.rawValue }
-    }
+    /// Whether a backup must fetch the shards' logs, to complete the transactions across shards.
+    var backupNeedsLogs: Bool { shardNames.count > 1 }
 
     fileprivate static let keysAreMoving = ExitFailure.unavailable(
         "keys are moving from one shard to another, and copies of both would not fit together: run this again once decree apply has finished"

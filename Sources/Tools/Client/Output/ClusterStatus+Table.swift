@@ -72,6 +72,7 @@ extension ClusterStatus {
 
     /// What the shards are waiting for before they use the newest feature level. Nil if they already use it.
     private var upgrade: String? {
+        if let releaseRefusal { return releaseRefusal }
         let answers = nodes.compactMap(\.status)
         guard let newest = answers.max(by: { $0.supportedLevel < $1.supportedLevel }) else { return nil }
         let old = answers.filter { $0.supportedLevel < newest.supportedLevel }
@@ -83,8 +84,4 @@ extension ClusterStatus {
         // A new cluster also starts at a low feature level, and the status can't distinguish it from an upgraded one.
         return "shards use all features of \(newest.version) once every node has answered their leaders"
     }
-}
-
-extension StatusDocument {
-    fileprivate var supportedLevel: UInt16 { supportedFeatureLevel ?? 1 }
 }

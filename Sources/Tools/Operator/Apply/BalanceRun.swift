@@ -87,6 +87,7 @@ package struct BalanceRun {
         let file = try ParsedFile(path: path)
         let addresses = try MapChange.currentAddresses(access, file.cluster, path)
         let status = ClusterStatus.gather(file.cluster, access, at: addresses).withoutMisdirectedReplies
+        try status.requireSupportedReleases()
         guard !isWritable, status.newestMap?.epoch ?? 0 > ClusterMap.firstEpoch else { return (file, status) }
         let current = try file.with(MapChange.currentMap(status, access).rows, name: path)
         return (current, ClusterStatus.gather(current.cluster, access, at: addresses).withoutMisdirectedReplies)
@@ -104,21 +105,10 @@ package struct BalanceRun {
         for key in keys { printNow("  \(key.drop { $0 != "/" }.dropFirst()): \(rows.values[key] ?? "(delete this line)")") }
     }
 
-    private func drained(_ file: ParsedFile, placed: ClusterDescription, running: ClusterDescription, _ status: ClusterStatus)
-        throws(ExitFailure) -> ClusterRows
-    {
+    private func drained(_ file: ParsedFile, placed: ClusterDescription) throws(ExitFailure) -> ClusterRows {
         let drain = try NodeDrain(draining, of: placed)
         var rows = file.rows
         drain.edit(&rows)
-        let isFromNodeFile = status.newestMap?.epoch ?? 0 <= ClusterMap.firstEpoch
-        if let blocker = ReleaseCheck(from: running, rows: file.rows, isFromNodeFile: isFromNodeFile, to: try file.with(rows, name: path))
-            .blocker(
-                status)
-        {
-            printNow("warning: a later decree balance may fill \(NameList.text(draining)) again, since \(blocker)")
-            rows = file.rows
-            drain.edit(&rows, marksNodes: false)
-        }
         printLines(rows.keys(changedSince: file.rows), of: rows)
         if rows == file.rows { printNow("no shard has a replica on \(NameList.text(draining)): there is nothing to change") }
         return rows
@@ -133,7 +123,7 @@ package struct BalanceRun {
             try? MapChange.cluster(of: $0.name, status, access)
         }
         let placed = running.flatMap { try? RememberedRows.add(of: $0, to: file, name: path).cluster } ?? file.cluster
-        guard draining.isEmpty else { return try drained(file, placed: placed, running: running ?? placed, status) }
+        guard draining.isEmpty else { return try drained(file, placed: placed) }
         if case let silent = status.nodes.filter({ $0.status == nil && placed.node(named: $0.name)?.isDrained != true }).map(\.name),
             !silent.isEmpty
         {

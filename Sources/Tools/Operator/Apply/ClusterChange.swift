@@ -166,7 +166,7 @@ package struct ClusterChange {
         let move = ReplicaMove(shard, of: cluster, status)
         guard let members = formerMembers(in: move, status) else { return }
         let level = status.replicas(of: shard.name).compactMap(\.replica.featureLevel).max() ?? 1
-        for node in status.nodes.compactMap(\.status) where move.wanted.contains(node.node) && node.supportedFeatureLevel ?? 1 < level {
+        for node in status.nodes.compactMap(\.status) where move.wanted.contains(node.node) && node.supportedLevel < level {
             throw .configuration("\(shard.name) can't move to \(node.node), which runs decree \(node.version): upgrade that node first")
         }
         func datacenters(_ names: [String]) -> Set<String> { Set(names.compactMap { cluster.node(named: $0)?.datacenter }) }

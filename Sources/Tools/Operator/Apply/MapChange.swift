@@ -1,6 +1,5 @@
 import DecreeClient
 import DecreeClusterFile
-import DecreePaxos
 import DecreeProcesses
 import DecreeRESP
 import DecreeSharding
@@ -31,13 +30,12 @@ struct MapChange {
 
     /// Reads the map, and asks the nodes. Throws if a node rejects the file.
     init(_ given: ParsedFile, path: String, access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
-        var file = given
         self.path = path
         self.access = access
         self.waitSeconds = waitSeconds
         var present: [String: Address] = [:]
         var endpointFailure: ExitFailure?
-        do throws(ExitFailure) { present = try Self.currentAddresses(access, file.cluster, path) } catch {
+        do throws(ExitFailure) { present = try Self.currentAddresses(access, given.cluster, path) } catch {
             // An interrupted run may have moved the endpoint's node already.
             guard error.isUnavailable else { throw error }
             endpointFailure = error
@@ -58,15 +56,9 @@ struct MapChange {
             }
             printNow("\(access.endpoint) gives no status (\(endpointFailure)): going on with the addresses of \(path)")
         }
-        let status = Self.status(file.cluster, running, access)
-        reads = ReadsChange(from: running, to: file.cluster)
-        let releases = ReleaseCheck(
-            from: running, rows: former.rows, isFromNodeFile: former.epoch <= ClusterMap.firstEpoch, to: file)
-        if let blocker = releases.blocker(status) { throw .configuration(blocker) }
-        // An earlier release would refuse the remembered rows. But a map that already has them keeps them, or its shards would move.
-        if !status.showsEarlierRelease || ClusterRows.remembered.contains(where: { former.rows.values[$0] != nil }) {
-            file = try RememberedRows.add(of: running, to: given, name: path)
-        }
+        let status = Self.status(given.cluster, running, access)
+        reads = ReadsChange(from: running, to: given.cluster)
+        let file = try RememberedRows.add(of: running, to: given, name: path)
         self.file = file
         var effects: [String: FileEffect] = [:]
         for node in status.nodes where node.status != nil {
@@ -219,6 +211,7 @@ struct MapChange {
         guard status.nodes.contains(where: { $0.status != nil }) else {
             throw .unavailable("no node of \(path) answers: \(status.nodes.first?.error ?? "it names none"); \(endpointAdvice)")
         }
+        try status.requireSupportedReleases()
         try status.requireSingleCluster()
         for node in status.nodes {
             guard let document = node.status else { continue }
@@ -259,16 +252,5 @@ extension ClusterStatus {
             return "\(shard.name) would lose its majority while \(node) starts again: bring \(away.joined(separator: ", ")) back first"
         }
         return nil
-    }
-}
-
-extension ClusterStatus {
-    /// Whether a node may run an earlier release. For a node that does not answer, only the feature level of its groups shows that. A new
-    /// group is never at level 2.
-    fileprivate var showsEarlierRelease: Bool {
-        withMap.nodes.compactMap(\.status).contains { node in
-            node.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue
-                || node.shards.contains { $0.featureLevel == FeatureLevel.v2.rawValue && !$0.voters.allSatisfy(answers) }
-        }
     }
 }

@@ -17,9 +17,9 @@ package struct NodeDrain {
         (self.cluster, leaving) = (cluster, names.compactMap { cluster.node(named: $0)?.id })
     }
 
-    /// With `marksNodes`, the nodes get `drained: true`, which keeps them empty.
-    package func edit(_ rows: inout ClusterRows, marksNodes: Bool = true) {
-        for node in cluster.nodes where marksNodes && !node.isDrained && leaving.contains(node.id) {
+    /// The nodes also get `drained: true`, which keeps them empty.
+    package func edit(_ rows: inout ClusterRows) {
+        for node in cluster.nodes where !node.isDrained && leaving.contains(node.id) {
             rows.change(node: node.name, isDrained: true)
         }
         func list(_ ids: [NodeID]) -> String { "[\(ids.compactMap { cluster.node($0)?.name }.joined(separator: ", "))]" }
@@ -35,7 +35,7 @@ package struct NodeDrain {
             let witnesses = shard.witnesses.filter(kept.contains) + new.prefix(shard.witnesses.count(where: leaving.contains))
             let losesLeader = shard.preferredLeader.map(leaving.contains) ?? false
             // A shard that is on every node gets no `nodes:` list, so that it regains its replica when `drained` is removed.
-            let staysEverywhere = marksNodes && Self.isOnEveryNode(shard, rows)
+            let staysEverywhere = Self.isOnEveryNode(shard, rows)
             rows.change(
                 shard: shard.name, dropping: ["replicas", "witnesses"] + (losesLeader ? ["leader"] : []),
                 adding: (staysEverywhere ? [] : ["nodes: \(list(next))"]) + (witnesses.isEmpty ? [] : ["witnesses: \(list(witnesses))"]))

@@ -144,7 +144,7 @@ extension ClusterStatus {
 }
 
 extension StatusDocument.Shard {
-    /// Whether this replica has stored the leader's configuration. Releases before 0.4.0 report only what they have in memory.
+    /// Whether this replica has stored the leader's configuration.
     fileprivate func hasStoredConfiguration(of leader: StatusDocument.Shard) -> Bool {
         configuration == leader.configuration && isConfigurationPending == false && isConfigurationStored != false
     }

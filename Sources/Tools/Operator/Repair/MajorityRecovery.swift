@@ -45,10 +45,6 @@ package struct MajorityRecovery {
         if let other = knowing.first(where: { $0 != survivor.node }) {
             throw .configuration("\(other) has survived too, and may have writes that \(survivor.node) lacks: \(manual)")
         }
-        // The node does the work itself, and release 0.3.0 leaves out the replicas that joined their groups later.
-        guard survivor.supportedFeatureLevel ?? 0 >= FeatureLevel.v4.rawValue else {
-            throw .configuration("\(survivor.node) runs decree \(survivor.version), which can't recover: start it with this release first")
-        }
         let checked = survivor.shards.filter { $0.isCheckingTable == true }.map(\.name)
         guard checked.isEmpty else {
             throw .unavailable(

@@ -124,9 +124,7 @@ package struct Replacement {
         guard own.hasReplica else { return .needsReplica(isWitness: member?.isWitness ?? false) }
         guard let member else { return .ask(leader: leader) }
         guard member.incarnation == own.incarnation else {
-            // Nodes of earlier releases keep the replica that they have.
-            let level = status.nodes.first { $0.name == node }?.status?.supportedFeatureLevel ?? 0
-            let isMadeAgain = own.hasKeys == member.isWitness && own.lastSlot == 0 && level >= FeatureLevel.v4.rawValue
+            let isMadeAgain = own.hasKeys == member.isWitness && own.lastSlot == 0
             return isMadeAgain ? .needsReplica(isWitness: member.isWitness) : .ask(leader: leader)
         }
         if own.role == "stranger", member.isVoter || own.olderCopy != nil { return .hasForgotten }

@@ -51,7 +51,7 @@ extension Simulation {
         return left.isEmpty ? [] : ["expiry: \(left.joined(separator: ", ")) has not been deleted"]
     }
 
-    /// While a node still runs a former release, no entry may raise the feature level beyond it, because that node could not apply what
+    /// While a node still runs the last release, no entry may raise the feature level beyond it, because that node could not apply what
     /// follows. A whole node without a replica applies nothing of the shard.
     func levelProblem(_ entries: [SlottedEntry], shard ordinal: Int) -> String? {
         guard let old = nodes.first(where: { !$0.isUpgraded && (!options.isWholeNode || isMember($0, shard: ordinal)) }) else { return nil }
@@ -74,9 +74,9 @@ extension Simulation {
     }
 
     /// Checks that an outcome fits into a message, which is the only way for a node without a table to learn it. Skipped while replicas
-    /// move, since a node may lose its table after the leader has checked, and below feature level 3, where answers have no limit.
+    /// move, since a node may lose its table after the leader has checked.
     func sizeProblem(_ message: ServiceMessage, to receiver: NodeID, shard ordinal: Int) -> String? {
-        guard case .outcome(_, _, let outcome) = message, plan?.hasMoves == false, formerLevel == nil,
+        guard case .outcome(_, _, let outcome) = message, plan?.hasMoves == false,
             outcome.byteCount > limits.messageBytesMax,
             isWitness(node(receiver), shard: ordinal) || !isMember(node(receiver), shard: ordinal)
         else { return nil }

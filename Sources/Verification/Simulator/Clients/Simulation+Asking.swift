@@ -104,9 +104,7 @@ extension Simulation {
         note("\(node.id) ← #\(number) \(request.input) \(request.key)\(request.isLocal ? " locally" : "")")
         process.perform { [unowned process, unowned self] in
             router.execute(request.serviceRequest) { answer in
-                // A replica that is still at the first feature level knows of no transfers, so its node can't find the keys either.
-                let isBehind = isStale || process.shards.contains { $0.openServer?.featureLevel == FeatureLevel.v1.rawValue }
-                let isElsewhere = isBehind && answer == .outcome(.failed(.keysElsewhere))
+                let isElsewhere = isStale && answer == .outcome(.failed(.keysElsewhere))
                 if isElsewhere { self.count("refused for a stale map") }
                 let reply = isElsewhere ? ServiceReply.failed(.unavailable("the keys have moved")) : request.reply(answer)
                 if process.isOver { return self.fail("answers: #\(number) is answered by a process that has ended") }

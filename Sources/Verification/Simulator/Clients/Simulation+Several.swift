@@ -6,14 +6,12 @@ import DecreeReplica
 import DecreeRouting
 import DecreeShardState
 
-/// One command for keys of several shards, with one key in each.
+/// One read of keys of several shards, with one key in each.
 struct SeveralRequest {
-    enum Kind: String { case read = "MGET", exist = "EXISTS", delete = "DEL", set = "MSET" }
+    enum Kind: String { case read = "MGET", exist = "EXISTS" }
 
     let kind: Kind
     let keys: [String]
-    /// The values that `set` writes. The router refuses that command, since it would have to be atomic.
-    var tags: [String] = []
     var isLocal = false
 
     var input: ServiceRequest {
@@ -22,44 +20,29 @@ struct SeveralRequest {
         return switch kind {
         case .read: read(GetStrings(keys: keys))
         case .exist: read(CountExisting(keys: keys))
-        case .delete: .command(.mutation(.write(DeleteKeys(keys: keys))))
-        case .set: .command(.mutation(.write(SetStrings(pairs: zip(keys, tags).map { SetStrings.Pair(key: $0, value: Array($1.utf8)) }))))
-        }
-    }
-
-    func input(at index: Int) -> KeyCommand {
-        switch kind {
-        case .read, .exist: .get
-        case .delete: .delete
-        case .set: .set(tags[index])
         }
     }
 
     /// The part of the answer that concerns one key; nil if this can't be an answer to the command.
     func reply(_ reply: ServiceReply, at index: Int) -> ServiceReply? {
         switch (kind, reply) {
-        case (.set, .failed(.keysSpanShards)): return reply
-        case (.set, _): return nil
         case (_, .failed): return reply
         case (.read, .outcome(.values(let values))): return values.count == keys.count ? .outcome(.value(values[index])) : nil
         case (.exist, .outcome(.integer(0))): return .outcome(.value(nil))
         case (.exist, .outcome(.integer(let count))):
             return 1...Int64(keys.count) ~= count ? .failed(.unavailable("a count says nothing of one key's value")) : nil
-        case (.delete, .outcome(.integer(let count))):
-            if count == 0 || count == Int64(keys.count) { return .outcome(.integer(count.signum())) }
-            return 0...Int64(keys.count) ~= count ? .failed(.indeterminate("some of the keys were deleted")) : nil
         default: return nil
         }
     }
 }
 
 extension Simulation {
-    /// Sends a request for several shards. Each part is atomic only by itself, so it is recorded as a call of its own.
+    /// Sends a request for several shards. The checks go by keys, so each part is recorded as a call of its own.
     func ask(_ request: SeveralRequest, at node: SimulatedNode, then: @escaping (ServiceReply) -> Void) -> Int? {
         guard let process = node.activeProcess, let router = process.router else { return nil }
         let first = calls.count
-        for (index, key) in request.keys.enumerated() {
-            append(request.input(at: index), key, isLocal: request.isLocal, at: node, process)
+        for key in request.keys {
+            append(.get, key, isLocal: request.isLocal, at: node, process)
             calls[calls.count - 1].isPart = true
         }
         note("\(node.id) ← #\(first) \(request.kind.rawValue) \(request.keys)\(request.isLocal ? " locally" : "")")

@@ -14,7 +14,7 @@ final class Workload {
     enum Kind: String, CaseIterable {
         case get, set, setIfAbsent, setIfEqual, delete, increment, readCounter, append, readText, setPair, readPair
         case setForTime, readExpiring, transaction, procedure, readFromProcedures
-        case readSeveral, existSeveral, deleteSeveral, setSeveral
+        case readSeveral, existSeveral
         /// These have their own schedules. A burst is many pipelined writes, a scan goes through all keys, and a local read uses the node's
         /// own table.
         case burst, scan, localRead, library, collection, queue
@@ -222,8 +222,6 @@ final class Workload {
             let isLocal = client.random.isTrue(perMille: 300)
             return SeveralRequest(kind: .read, keys: isLocal ? shards.map { "\($0):c0" } : registers, isLocal: isLocal)
         case .existSeveral: return SeveralRequest(kind: .exist, keys: registers)
-        case .deleteSeveral: return SeveralRequest(kind: .delete, keys: registers)
-        case .setSeveral: return SeveralRequest(kind: .set, keys: registers, tags: registers.map { _ in newTag() })
         default: return nil
         }
     }
@@ -234,7 +232,7 @@ final class Workload {
         switch kind {
         case .get, .readSeveral, .existSeveral, .burst, .scan, .localRead, .library, .collection, .queue, .readElsewhere:
             return ClientRequest(input: .get, key: register)
-        case .set, .setSeveral: return ClientRequest(input: .set(newTag()), key: register)
+        case .set: return ClientRequest(input: .set(newTag()), key: register)
         case .setForTime:
             return ClientRequest(input: .set(newTag()), key: "\(shard):x0", timeToLive: client.random.pick([150, 600, 3_000]))
         case .readExpiring, .transaction: return ClientRequest(input: .get, key: "\(shard):x0")
@@ -246,7 +244,7 @@ final class Workload {
         case .setIfEqual: return ClientRequest(input: .setIfEqual(expected: seen[register] ?? "none", newTag()), key: register)
         case .delete where tag.isMultiple(of: 2):
             return ClientRequest(input: .deleteIfEqual(expected: seen[register] ?? "none"), key: register)
-        case .delete, .deleteSeveral: return ClientRequest(input: .delete, key: register)
+        case .delete: return ClientRequest(input: .delete, key: register)
         case .increment: return ClientRequest(input: .increment(by: 1), key: "\(shard):c0")
         case .readCounter: return ClientRequest(input: .get, key: "\(shard):c0")
         case .append: return ClientRequest(input: .append("\(tagForText()),"), key: "\(shard):t0")

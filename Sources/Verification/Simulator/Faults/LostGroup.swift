@@ -6,8 +6,6 @@ import DecreeVirtualWorld
 ///
 /// This must come last in a run, since no other check allows for the loss of a shard's own keys.
 struct LostGroup {
-    /// The lowest seed that runs this. Tests and planted bugs rely on the runs of lower seeds.
-    static let firstSeed: UInt64 = 400_000
     private static let firstCount = 1000
     /// The script does not declare the counter as a key, so it begins in the shard of its first key.
     private static let increment = "return redis.call('INCR', ARGV[1])"

@@ -11,18 +11,7 @@ extension Simulation {
     /// would end first.
     private static let alphaMax = 64
 
-    var replacesLostNodes: Bool { limits.group.alpha <= Self.alphaMax || isReplacementForced }
-
-    /// Replaces all lost replicas, however long that takes.
-    func forceReplacement() {
-        guard !replacesLostNodes else { return }
-        isReplacementForced = true
-        for node in nodes {
-            for ordinal in (node.damage?.lost ?? []).sorted() {
-                if isOlderCopy(node, shard: ordinal) { replaceOlderCopy(node, shard: ordinal) } else { replace(node, shard: ordinal) }
-            }
-        }
-    }
+    var replacesLostNodes: Bool { limits.group.alpha <= Self.alphaMax }
 
     /// Whether the newest chosen configuration names this incarnation of the node as a voter.
     func isReplaced(_ node: SimulatedNode, shard ordinal: Int) -> Bool {

@@ -28,13 +28,6 @@ extension Simulation {
         return moves.contains { $0.receiver == cluster.shards[ordinal].id && $0.stage == .finished }
     }
 
-    /// Whether a failed member blocks the split. A group raises its feature level only once all members answer, and no keys move before
-    /// that.
-    var isSplitHeldUpByMember: Bool {
-        options.movesKeys && nodes.contains(where: \.isOut)
-            && cluster.shards.indices.contains { leader(ofShard: $0)?.process?.shards[$0].server.report.featureLevel ?? .v3 < .v3 }
-    }
-
     /// Whether every shard has its keys.
     var haveKeysMoved: Bool { !options.movesKeys || cluster.shards.indices.dropFirst().allSatisfy(haveKeysMoved) }
 }

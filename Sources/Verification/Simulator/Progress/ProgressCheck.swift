@@ -14,7 +14,6 @@ struct ProgressCheck {
         let milliseconds: Int64 = [100, 60, 20, 2][Int(director.simulation.options.seed % 4)]
         roundTrip = .milliseconds(milliseconds)
         director.simulation.network.makeLinksSlow(100_000_000, delay: milliseconds * 500)
-        try director.sleep { director.run.hasNewestLevel() }
         try director.sleep(.milliseconds(3000))
         for node in nodes { try ClientConnection(director, at: node).insist(Request(keyless: ["MSET", "a", "1", "b", "1", "c", "1"])) }
         try director.sleep(.milliseconds(500))

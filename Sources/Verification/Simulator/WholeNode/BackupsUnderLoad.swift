@@ -11,7 +11,6 @@ struct BackupsUnderLoad {
         let space = Keyspace(run: whole, family: 0, database: 0, name: "backups")
         whole.startClient(space.name, count: 3) { program in
             let connection = space.connection(program)
-            try program.sleep { space.run.hasNewestLevel() || !program.simulation.isUnderLoad }
             while program.simulation.isUnderLoad {
                 let families = Array(0..<space.run.plan.familyCount).shuffled(using: &program.random)
                 let keys: [String] = families.prefix(program.random.pick([2, 2, 3])).map {

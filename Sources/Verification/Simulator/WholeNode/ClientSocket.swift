@@ -29,7 +29,7 @@ final class ClientSocket {
         self.onEvent = onEvent
         simulation.after(Self.delay) { [self] in
             guard let process = self.process, !process.isOver else { return nodeClosed() }
-            process.perform { [self, unowned process] in channel = process.host?.front.accept(self) }
+            process.perform { [self, unowned process] in channel = process.front.accept(self) }
         }
     }
 

@@ -41,9 +41,6 @@ struct ClusterPlan {
         var isOwner: Bool { target == nil && !isRemoved }
     }
 
-    /// Seeds below this draw no merges and no `PipelineWorkload`, because tests and planted bugs rely on their runs.
-    static let firstRecentSeed: UInt64 = 20_000
-
     private let base: ClusterDescription
     /// By ordinal; nil for those that do not exist yet.
     private var shards: [Shard?]
@@ -86,7 +83,7 @@ struct ClusterPlan {
             if options.scenario == .removedShard { addRemoval(of: RemovedCandidates.ordinal) }
             return
         }
-        draw(joinCount: options.seed < Self.firstRecentSeed ? 0 : merging.pick([0, 0, 1, 2, 3, 4]))
+        draw(joinCount: merging.pick([0, 0, 1, 2, 3, 4]))
     }
 
     var hasMoves: Bool { steps.contains { if case .change(_, _?) = $0 { true } else { false } } }

@@ -9,7 +9,7 @@ struct ExpiryLoad {
     private static let storedMax: Int = keysOfRequest * 1000 / intervalMilliseconds
 
     func run(milliseconds: Int) throws {
-        try program.sleep { program.run.hasNewestLevel() && program.simulation.leader(ofShard: 0) != nil }
+        try program.sleep { program.simulation.leader(ofShard: 0) != nil }
         let leader = program.simulation.leader(ofShard: 0)
         for round in 0..<milliseconds / Self.intervalMilliseconds {
             program.run.startClient("writer") { writer in

@@ -125,7 +125,7 @@ final class Operator {
         if end == .distantFuture, program.random.isTrue(perMille: 500) { try program.sleep(milliseconds: 300...2_000) }
         let leaving = move.map(leavingNodes) ?? []
         // A script may still be running on a former leader when its replica is removed.
-        let stalled = program.random.isTrue(perMille: 700) ? leaving.compactMap { $0.process?.host?.front.scriptThread } : []
+        let stalled = program.random.isTrue(perMille: 700) ? leaving.compactMap { $0.process?.front.scriptThread } : []
         for thread in stalled { thread.isStalled = true }
         simulation.after(.milliseconds(3_000)) { for thread in stalled { thread.isStalled = false } }
         var lastLine = ""

@@ -14,7 +14,7 @@ final class SimulatedGateway {
     let loop = EmbeddedEventLoop()
     let scriptThread: VirtualScriptThread
     let engine: ScriptEngine
-    /// Nil until the router exists.
+    /// Nil until the router exists, and in runs without whole nodes, which use only the script engine.
     private(set) var gateway: Gateway?
     private var sockets: [ClientSocket] = []
     private var channels: [EmbeddedChannel] = []
@@ -52,10 +52,9 @@ final class SimulatedGateway {
             wallClockMicroseconds: wallClock, scriptEngine: engine,
             broadcast: { [unowned simulation, unowned node] in simulation.transport.send($0, from: node) }, random: random)
         useUsers()
-        guard let gateway, node.supportedLevel >= .v4, simulation.options.seed >= SubscriberWorkload.firstSeed else { return }
+        guard let gateway else { return }
         gateway.pubSub = PubSubExchange(
             gateway, ownNodeID: node.id, ownProcessID: random() | 1, limits: SubscriberWorkload.limits(seed: simulation.options.seed),
-            peerRunsOlderRelease: { [unowned node] in node.codec.needsPlainPublications($0) },
             send: { [unowned simulation, unowned node] in simulation.transport.send($0, from: node, to: simulation.node($1)) })
         gateway.pubSub?.setPeers(nodes: simulation.nodes.map(\.id))
     }

@@ -12,7 +12,7 @@ import DecreeStatus
 final class SimulatedHost {
     private unowned let process: NodeProcess
     private unowned let simulation: Simulation
-    let front: SimulatedGateway
+    private let front: SimulatedGateway
     let shards: ShardHost
     private let table: GroupTable
     private let replicas: SimulatedReplicas
@@ -22,7 +22,7 @@ final class SimulatedHost {
     init(_ process: NodeProcess, plan: ClusterPlan) {
         self.process = process
         simulation = process.simulation
-        front = SimulatedGateway(process)
+        front = process.front
         let node = process.node.id
         let map = process.simulation.map(at: node)
         table = GroupTable(NodeGroups(map, LoopPlacement(count: 1, map, node: node)), loopIndex: 0)
@@ -43,17 +43,13 @@ final class SimulatedHost {
     }
 
     func start(_ router: Router) {
-        router.enableCoordinator(with: front.engine.crossShardPort(on: front.loop))
         shards.attach(router)
         front.start(router)
         table.gateway = front.gateway
         mapDriver.poll(after: .zero)
     }
 
-    func release() {
-        replicas.release()
-        front.release()
-    }
+    func release() { replicas.release() }
 
     // MARK: Messages
 

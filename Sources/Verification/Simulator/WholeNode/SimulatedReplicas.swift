@@ -138,7 +138,6 @@ private final class WeakExecutor: CommandExecutor {
         return target?.answerInline(procedure)
     }
 
-    var featureLevel: UInt16 { target?.featureLevel ?? 0 }
     var hasLocalTable: Bool { target?.hasLocalTable ?? false }
     var waitingCommands: [WaitingCommand] { target?.waitingCommands ?? [] }
 

@@ -26,7 +26,6 @@ final class WholeNodeRun {
     /// Nil until `Request.loadedScript` is loaded.
     private(set) var scriptHash: String?
     private var hasLibrary = false
-    private var isLevelRaised = false
     private var programs: [Program] = []
     private var clients: [Program] = []
     private(set) var requestsInFlight = 0
@@ -63,11 +62,11 @@ final class WholeNodeRun {
         startClient("loader") { [unowned self] in try loadScripts($0) }
         for workload in workloads { workload.start() }
         let applying = start("operator") { try Operator($0).run() }
-        let backingUp = options.seed >= 10_000 && options.seed.isMultiple(of: 3) ? [startBackups(while: applying)] : []
+        let backingUp = options.seed.isMultiple(of: 3) ? [startBackups(while: applying)] : []
         faults.start()
         simulation.run(for: load)
         // A second split or a restore comes late in the plan, and would meet no fault otherwise.
-        if options.seed >= 10_000, options.seed.isMultiple(of: 2), options.omissions.loadMilliseconds == nil {
+        if options.seed.isMultiple(of: 2), options.omissions.loadMilliseconds == nil {
             let end = simulation.now + Self.furtherFaultTime
             while simulation.violations.isEmpty, !applying.isFinished, simulation.now < end { simulation.run(for: .milliseconds(100)) }
         }
@@ -83,7 +82,7 @@ final class WholeNodeRun {
         simulation.run(for: simulation.cluster.settings.requestTimeout)
         for node in simulation.nodes { finish(workloads.map { workload in start("audit") { try workload.audit($0, at: node) } }) }
         simulation.finish()
-        if options.seed >= LostGroup.firstSeed { finish([start("director") { try LostGroup(director: $0).run() }]) }
+        finish([start("director") { try LostGroup(director: $0).run() }])
         simulation.statistics.pairs = overlaps.pairs
     }
 
@@ -129,14 +128,9 @@ final class WholeNodeRun {
         for _ in 0..<count { clients.append(start(name, body)) }
     }
 
-    /// The lowest seed with a log follower. Tests and planted bugs rely on the runs of lower seeds.
-    private static let firstFollowedSeed: UInt64 = 40_000
-
     private func startBackups(while applying: Program) -> Program {
         BackupsUnderLoad(whole: self).startClients()
-        if simulation.options.seed >= Self.firstFollowedSeed {
-            startClient("follower") { try SimulatedFollower(program: $0).run(while: applying) }
-        }
+        startClient("follower") { try SimulatedFollower(program: $0).run(while: applying) }
         return start("backup") { try BackupsUnderLoad(whole: $0.run).run($0, while: applying) }
     }
 
@@ -168,23 +162,6 @@ final class WholeNodeRun {
 
     func isOverdue(since start: Instant, allowing more: TimeSpan = .zero) -> Bool {
         faultsEndedAt < .distantFuture && simulation.now > max(start, faultsEndedAt) + Self.recoveryTime + more
-    }
-
-    /// Whether every group has reached the newest feature level, and its running members know that: a node goes by its own replica. A group
-    /// that is created later reaches that level immediately.
-    func hasNewestLevel() -> Bool {
-        if simulation.formerLevel == nil || isLevelRaised { return true }
-        isLevelRaised =
-            simulation.cluster.shards.indices.allSatisfy { ordinal in
-                simulation.votes[ordinal].configurations.isEmpty || simulation.isRemoved(ordinal)
-                    || simulation.leader(ofShard: ordinal)?.process?.shards[ordinal].server.report.featureLevel == .newest
-            } && simulation.nodes.allSatisfy(knowsNewestLevel)
-        return isLevelRaised
-    }
-
-    private func knowsNewestLevel(_ node: SimulatedNode) -> Bool {
-        let members = (node.process?.replicas ?? []).filter { simulation.isMember(node, shard: $0.ordinal) }
-        return node.isUpgraded && members.allSatisfy { $0.server.report.featureLevel == .newest }
     }
 
     /// A unique word with this prefix.

@@ -25,12 +25,12 @@ final class AgeingWorkload: NodeWorkload {
     private static let keyCount: Int = 8
 
     override func start() {
-        space.repeating(needsNewestLevel: true) { [self] program, connection in try countAndMark(program, connection) }
-        space.repeating(count: 4, needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] program, connection in try countAndMark(program, connection) }
+        space.repeating(count: 4) { [self] program, connection in
             try program.sleep { round != nil || !program.simulation.isUnderLoad }
             if let round { try read(round, program, connection) }
         }
-        space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in try setTogether(program, connection) }
+        space.repeating(count: 3) { [self] program, connection in try setTogether(program, connection) }
     }
 
     /// One key of each of two families.

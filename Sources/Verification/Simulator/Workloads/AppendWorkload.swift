@@ -94,9 +94,7 @@ final class AppendWorkload: NodeWorkload {
     private func append(_ program: Program, _ connection: ClientConnection) throws {
         // The whole value has to stay below the smallest limits.
         guard appends.count < 250 else { return }
-        // Below feature level 3, scripts keep neither their IDs nor their order.
-        let hasScripts = space.run.hasNewestLevel()
-        var shared = !hasScripts ? .transaction : program.random.isTrue(perMille: 300) ? space.run.way(program) : nil
+        var shared = program.random.isTrue(perMille: 300) ? space.run.way(program) : nil
         // After this many reads, the node does not expect the script to write.
         if shared == .script {
             shared = .readingScript
@@ -108,7 +106,7 @@ final class AppendWorkload: NodeWorkload {
         let tags = (program.random.isTrue(perMille: 300) ? [false, true, false] : areReads).map { $0 ? nil : space.run.newTag("t") }
         let requests = tags.map { tag in
             guard let tag else { return Request(readCommand, shared ?? space.run.way(program)) }
-            let isConditional = hasScripts && program.random.isTrue(perMille: 300)
+            let isConditional = program.random.isTrue(perMille: 300)
             return isConditional ? conditionalRequest(appending: tag) : request(appending: tag, shared ?? space.run.way(program))
         }
         let own = tags.compactMap(\.self)

@@ -40,14 +40,14 @@ final class BankWorkload: NodeWorkload {
 
     override func start() {
         // The second transfer restores the value, so only its history shows that it has changed.
-        space.repeating(needsNewestLevel: isSpread) { [self] program, connection in
+        space.repeating { [self] program, connection in
             let pair = accounts.shuffled(using: &program.random)
             let amount = 1 + program.random.below(9)
             for sign in [1, -1] {
                 _ = try connection.send(Request(.transaction, keys: keys, [add(pair[0], -sign * amount), add(pair[1], sign * amount)]))
             }
         }
-        space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 2) { [self] program, connection in
             let pair = accounts.shuffled(using: &program.random)
             switch program.random.below(8) {
             case 0: try transferUnderWatch(pair[0], pair[1], connection)
@@ -102,7 +102,6 @@ final class BankWorkload: NodeWorkload {
     }
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
-        guard !isSpread || space.run.hasNewestLevel() else { return }
         try check(space.connection(program, at: node).insist(Request(.transaction, keys: keys, accounts.map(read))), program)
     }
 }

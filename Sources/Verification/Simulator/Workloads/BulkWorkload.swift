@@ -4,9 +4,6 @@ import DecreeVirtualWorld
 /// An owner sends commands that take many steps. Each adds or removes whole blocks of elements, so other clients that read and write the
 /// same keys meanwhile must never see a part of a block. The owner checks each reply, and the audit checks what is left.
 final class BulkWorkload: NodeWorkload {
-    /// The lowest seed that runs `sortByPattern`. Tests and planted bugs rely on the runs of lower seeds.
-    private static let firstPatternSeed: UInt64 = 500_000
-
     /// The keys of the latest rounds.
     private var watched: [(key: String, kind: BulkKind)] = []
     /// The last steps of the rounds that were carried out completely.
@@ -21,8 +18,8 @@ final class BulkWorkload: NodeWorkload {
     private var blocks: Blocks { Blocks(size: [6, 12, 30][variant % 3]) }
 
     override func start() {
-        space.repeating(needsNewestLevel: true) { [self] program, connection in try playRound(program, connection) }
-        space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] program, connection in try playRound(program, connection) }
+        space.repeating(count: 2) { [self] program, connection in
             for _ in 0..<4 where !watched.isEmpty { try look(program, connection) }
         }
     }
@@ -47,7 +44,7 @@ final class BulkWorkload: NodeWorkload {
             if steps.isEmpty, !expires, finished.count < 20 { finished += sent.suffix(1) }
         }
         guard kind != .strings else { return }
-        if program.simulation.options.seed >= Self.firstPatternSeed { try sortByPattern(program, connection) }
+        try sortByPattern(program, connection)
         try restore(one, as: other, program, connection)
         if !expires { try copyAndMark(one, program, connection) }
     }

@@ -6,7 +6,7 @@ final class CrossShardWorkload: NodeWorkload {
     private var keys: [String] { (0..<space.run.plan.familyCount).map { space.key("log", family: $0) } }
 
     override func start() {
-        space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 3) { [self] program, connection in
             // Each list has to stay below the smallest limits.
             guard history.count < 120 else { return }
             let tag = space.run.newTag("s")

@@ -15,11 +15,11 @@ final class CrossingWorkload: NodeWorkload {
     private static let writesMax: Int = 400
 
     override func start() {
-        space.repeating(needsNewestLevel: true) { [self] program, connection in try setChain(program, connection) }
-        space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] program, connection in try setChain(program, connection) }
+        space.repeating(count: 2) { [self] program, connection in
             for _ in 0..<Self.burstCount where !chain.isEmpty { try readChain(program, connection) }
         }
-        space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 2) { [self] program, connection in
             if writes.count < Self.writesMax { try setTogether(program, connection) }
         }
     }
@@ -56,7 +56,6 @@ final class CrossingWorkload: NodeWorkload {
     }
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
-        guard space.run.hasNewestLevel() else { return }
         let connection = space.connection(program, at: node)
         for start in stride(from: 0, to: writes.count, by: 20) {
             let some = writes.dropFirst(start).prefix(20)

@@ -15,7 +15,7 @@ final class FeedWorkload: NodeWorkload {
         guard space.run.simulation.limits.shard.keyMoveElementsPerReadMax <= 16 else { return }
         // With such small steps, the first pass, the holds and the last copy take a few hundred round trips for each split.
         space.run.furtherSplitTime = .milliseconds(40_000)
-        space.repeating(needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] program, connection in
             repeat {
                 let tag = space.run.newTag("")
                 let push = ["RPUSH", key] + Array(repeating: tag, count: batchCount)

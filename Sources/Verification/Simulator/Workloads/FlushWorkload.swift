@@ -12,7 +12,7 @@ final class FlushWorkload: NodeWorkload {
     }
 
     override func start() {
-        space.repeating(needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] program, connection in
             // Each flush restarts a merge, so a merge that takes longer than the pause between two flushes would never end
             // (docs/shards.md).
             if space.run.isMergeLate { try program.sleep { !space.run.isMergeLate || !program.simulation.isUnderLoad } }

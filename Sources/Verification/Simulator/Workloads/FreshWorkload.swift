@@ -34,14 +34,14 @@ final class FreshWorkload: NodeWorkload {
     private var libraryVersion: Int? = 0
 
     override func start() {
-        space.repeating(needsNewestLevel: true) { [self] program, _ in
+        space.repeating { [self] program, _ in
             for _ in 0..<3 {
                 try change(program)
                 try program.sleep(milliseconds: 1...30)
             }
         }
         for node in space.run.simulation.nodes { space.run.startClient(space.name) { [self] in try follow($0, at: node) } }
-        if space.run.simulation.formerLevel == nil { space.run.startClient(space.name) { [self] in try countDuringMoves($0) } }
+        if !space.run.simulation.startsWithLastRelease { space.run.startClient(space.name) { [self] in try countDuringMoves($0) } }
     }
 
     // MARK: Changes
@@ -98,7 +98,7 @@ final class FreshWorkload: NodeWorkload {
     private func addKey(_ program: Program) throws {
         let next = Gauge(in: WorkloadKind.countedDatabase) { _ in Request(keyless: ["DBSIZE"]) }
         // A split that began at an older feature level counts its keys twice.
-        next.trustsReads = space.run.simulation.formerLevel == nil
+        next.trustsReads = !space.run.simulation.startsWithLastRelease
         try change(next, by: Request(["SET", space.newKey("k"), "1"]), program) { _ in
             addedKeyCount += 1
             return addedKeyCount

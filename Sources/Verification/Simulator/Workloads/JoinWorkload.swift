@@ -13,7 +13,6 @@ final class JoinWorkload: NodeWorkload {
 
     override func start() {
         space.run.startClient(space.name) { [self] program in
-            try program.sleep { space.run.hasNewestLevel() || !program.simulation.isUnderLoad }
             guard program.simulation.isUnderLoad else { return }
             let sets: [[String]] = keys.enumerated().map { index, key in
                 ["SADD", key] + Self.shared + Self.members.filter { $0 % 2 == index }.map { "\($0)" }
@@ -21,7 +20,7 @@ final class JoinWorkload: NodeWorkload {
             let weights = ["MSET"] + Self.shared.flatMap { [weight($0), "-1" + $0] }
             isFilled = try space.connection(program).send((sets + [weights]).map { Request($0) }).allSatisfy(\.isDone)
         }
-        space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 2) { [self] program, connection in
             guard isFilled else { return }
             let pair = keys.shuffled(using: &program.random)
             let member = "\(program.random.below(Self.members.count))"

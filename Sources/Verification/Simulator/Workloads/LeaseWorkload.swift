@@ -12,7 +12,7 @@ final class LeaseWorkload: NodeWorkload {
     private static let delay: TimeSpan = .milliseconds(200)
 
     override func start() {
-        space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in try hold(program, connection) }
+        space.repeating(count: 3) { [self] program, connection in try hold(program, connection) }
         guard !space.run.simulation.cluster.settings.keyspaceEvents.isEmpty else { return }
         for node in space.run.simulation.nodes { space.run.startClient("subscriber") { [self] in try listen($0, at: node) } }
     }

@@ -8,7 +8,7 @@ final class LibraryWorkload: NodeWorkload {
     private var partial: Set<Int> = []
 
     override func start() {
-        space.repeating(needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] program, connection in
             if acknowledged == nil || program.random.isTrue(perMille: 300) {
                 version += 1
                 let source = "#!lua name=versioned\nredis.register_function('version', function() return \(version) end)"

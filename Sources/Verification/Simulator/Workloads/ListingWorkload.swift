@@ -17,7 +17,7 @@ final class ListingWorkload: NodeWorkload {
 
     override func start() {
         for key in keys {
-            space.repeating(needsNewestLevel: true) { [self] program, connection in
+            space.repeating { [self] program, connection in
                 guard space.run.plan.maps[space.run.epoch].shards.count == 1 || program.random.isTrue(perMille: 300) else { return }
                 // Clients that wait for the same moment race for the lock.
                 try program.sleep(.milliseconds(200 - Int64(program.now.nanoseconds / 1_000_000 % 200)))

@@ -6,8 +6,6 @@ import DecreeVirtualWorld
 /// A connection keeps its order while its node gets or loses a replica. Its client sends steadily, and does not wait for replies, so
 /// commands are in flight at that moment. The node's streams then break, so those commands have to be sent again while later ones come.
 final class MoveWorkload: NodeWorkload {
-    /// The lowest seed with this workload. Tests and planted bugs rely on the runs of lower seeds.
-    static let firstSeed: UInt64 = 200_000
     private static let roundsMax = 40
 
     override func start() {

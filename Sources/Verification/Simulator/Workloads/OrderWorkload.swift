@@ -12,8 +12,8 @@ final class OrderWorkload: NodeWorkload {
     private var counter: String { space.key("counter") }
 
     override func start() {
-        space.repeating(needsNewestLevel: true) { [self] in try write($0, $1) }
-        space.repeating(needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] in try write($0, $1) }
+        space.repeating { [self] program, connection in
             for _ in 0..<8 where !marks.isEmpty {
                 let keys = marks
                 let response = try connection.send(Request(.transaction, keys: keys, keys.map { ["EXISTS", $0] }))
@@ -21,8 +21,8 @@ final class OrderWorkload: NodeWorkload {
                 try program.sleep(milliseconds: 1...10)
             }
         }
-        space.repeating(needsNewestLevel: true) { [self] _, connection in _ = try connection.send(Request(["INCR", counter])) }
-        space.repeating(needsNewestLevel: true) { [self] in try read($0, $1) }
+        space.repeating { [self] _, connection in _ = try connection.send(Request(["INCR", counter])) }
+        space.repeating { [self] in try read($0, $1) }
     }
 
     private func anyKey(_ program: Program) -> String {

@@ -13,7 +13,7 @@ final class OvertakingWorkload: NodeWorkload {
     private var roundsLeft: Int = 500
 
     override func start() {
-        space.repeating(count: 4, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 4) { [self] program, connection in
             for _ in 0..<3 where roundsLeft > 0 {
                 let writes = [["INCR", counter], ["INCR", busy], ["INCR", busy], ["SET", expiring, "1", "NX", "PX", "100"]]
                 _ = try connection.send(Request(program.random.pick(writes)))
@@ -23,7 +23,7 @@ final class OvertakingWorkload: NodeWorkload {
             guard roundsLeft > 0, program.random.isTrue(perMille: 200) else { return }
             _ = try connection.send(Request(.transaction, keys: keys, keys.map { ["INCR", $0] }))
         }
-        space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 3) { [self] program, connection in
             for _ in 0..<3 where roundsLeft > 0 { try read(program, connection) }
         }
     }

@@ -11,7 +11,7 @@ final class PairWorkload: NodeWorkload {
     private static let depth: Int = 8
 
     override func start() {
-        space.repeating(needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] program, connection in
             let values = (0..<Self.depth).map { _ in space.run.newTag("h") }
             let commands = values.map { ["MSET", keys[0], $0, keys[1], $0] } + [["MGET"] + keys]
             let responses = try connection.send(commands.map { Request(.plain, keys: keys, [$0]) })

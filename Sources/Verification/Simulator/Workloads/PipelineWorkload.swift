@@ -5,7 +5,7 @@ import DecreeVirtualWorld
 /// `KEYS` must list the keys as soon as the write is answered.
 final class PipelineWorkload: NodeWorkload {
     override func start() {
-        space.repeating(needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] program, connection in
             let first = space.run.newTag("p")
             let second = space.run.newTag("p")
             let families = Array((0..<space.run.plan.familyCount).shuffled(using: &program.random).prefix(2))

@@ -5,8 +5,6 @@ import DecreeVirtualWorld
 /// A pipeline stores a new version, points at it, and then deletes the former one, all in one shard. Scripts that also use another shard
 /// lock the pointer, and only then learn which version to read. They have to find it.
 final class PointerWorkload: NodeWorkload {
-    /// The lowest seed with this workload. Tests and planted bugs rely on the runs of lower seeds.
-    static let firstSeed: UInt64 = 400_000
     private static let follow = """
         redis.call('GET', KEYS[2])
         local number = redis.call('GET', KEYS[1])
@@ -19,10 +17,10 @@ final class PointerWorkload: NodeWorkload {
     private var missing: Set<Int> = []
 
     override func start() {
-        space.repeating(needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] program, connection in
             for _ in 0..<6 { try publish(program, connection) }
         }
-        space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 2) { [self] program, connection in
             let other = space.key("other", family: (space.family + 1) % space.run.plan.familyCount)
             let request = Request(script: Self.follow, keys: [space.key("current"), other], [space.key("version")], features: [.script])
             let found = try connection.send(request).value.words.compactMap { Int($0) }

@@ -16,7 +16,7 @@ final class PriorityWorkload: NodeWorkload {
     private var unseenMax: Int = 0
 
     override func start() {
-        space.repeating(needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] program, connection in
             let queue = program.random.below(2)
             guard acknowledged[queue].subtracting(taken).count <= 8 + unseenMax else { return }
             let jobs = (0...program.random.below(12)).map { _ in space.run.newTag("job") }
@@ -24,9 +24,9 @@ final class PriorityWorkload: NodeWorkload {
             if try connection.send(Request(push)).isDone { acknowledged[queue].formUnion(jobs) }
             try program.sleep(milliseconds: 100...1_000)
         }
-        space.repeating(needsNewestLevel: true) { [self] in try take($0, $1) }
+        space.repeating { [self] in try take($0, $1) }
         // Only the pops of one node share a transaction.
-        space.repeating(count: 3, needsNewestLevel: true) { [self] program, _ in
+        space.repeating(count: 3) { [self] program, _ in
             try take(program, space.connection(program, at: program.simulation.nodes[variant % program.simulation.nodes.count]))
         }
     }

@@ -6,8 +6,6 @@ import DecreeVirtualWorld
 ///
 /// Each pipeline appends rising numbers to lists. A list has each acknowledged number once and in order, and no refused one.
 final class ShareWorkload: NodeWorkload {
-    /// The lowest seed with this workload. Tests and planted bugs rely on the runs of lower seeds.
-    static let firstSeed: UInt64 = 300_000
     private static let numbersMax = 1500
 
     private var pushes: [(key: String, fate: Response.Fate)] = []
@@ -15,8 +13,8 @@ final class ShareWorkload: NodeWorkload {
 
     override func start() {
         space.repeating { [self] in if pushes.count < Self.numbersMax { try push($0, $1) } }
-        space.repeating(needsNewestLevel: true) { [self] in try watch($0, $1) }
-        space.repeating(needsNewestLevel: true) { [self] program, connection in
+        space.repeating { [self] in try watch($0, $1) }
+        space.repeating { [self] program, connection in
             let keys = [program.random.pick(lists), program.random.pick(lists)]
             _ = try connection.send(Request(.transaction, keys: keys, keys.map { ["PERSIST", $0] }))
         }

@@ -21,8 +21,7 @@ final class StrayWorkload: NodeWorkload {
     }
 
     private func stray(from named: String, to used: String) -> Request {
-        let request = Request(.crossShardScript, keys: [named], [["GET", used]])
-        return space.run.hasNewestLevel() ? request : request.expecting("CROSSSHARD")
+        Request(.crossShardScript, keys: [named], [["GET", used]])
     }
 
     private func check(_ response: Response, _ key: String, _ program: Program) throws {

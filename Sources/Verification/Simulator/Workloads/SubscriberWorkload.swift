@@ -15,9 +15,6 @@ final class SubscriberWorkload: NodeWorkload {
         var isAcknowledged: Bool = false
     }
 
-    /// The lowest seed whose nodes have a `PubSubExchange`. Tests and planted bugs rely on the runs of lower seeds.
-    static let firstSeed: UInt64 = 100_000
-
     /// With a small backlog, a cut of a second loses messages.
     static func limits(seed: UInt64) -> PubSubLimits {
         var limits = PubSubLimits()
@@ -34,7 +31,6 @@ final class SubscriberWorkload: NodeWorkload {
     }
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
-        guard space.run.hasNewestLevel() else { return }
         let subscribers = nodes.map { ClientConnection(program, at: $0) }
         for subscriber in subscribers { try subscriber.insist(Request(keyless: ["SUBSCRIBE", space.name])) }
         try awaitCount(nodes.count, program, at: node)
@@ -55,7 +51,6 @@ final class SubscriberWorkload: NodeWorkload {
 
     private func publish(_ program: Program) throws {
         let connection = ClientConnection(program, at: origin)
-        try program.sleep { space.run.hasNewestLevel() || !program.simulation.isUnderLoad }
         while try program.think() {
             guard try connection.send(Request(keyless: ["PING"])).isDone else { continue }
             let number = messages.count

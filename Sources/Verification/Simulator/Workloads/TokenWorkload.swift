@@ -9,14 +9,13 @@ final class TokenWorkload: NodeWorkload {
 
     override func start() {
         space.run.startClient(space.name) { [self] program in
-            try program.sleep { space.run.hasNewestLevel() || !program.simulation.isUnderLoad }
             guard program.simulation.isUnderLoad else { return }
             let first: [String] =
                 isList ? ["RPUSH", keys[0], "token"] : variant % 3 == 1 ? ["SET", keys[0], "token"] : ["ZADD", keys[0], "1", "token"]
             // Send it only once: the first attempt could take effect after a second one.
             isThere = try space.connection(program).send(Request(first)).isDone
         }
-        space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 3) { [self] program, connection in
             guard isThere else { return }
             let pair = Array(keys.shuffled(using: &program.random).prefix(2))
             switch program.random.below(4) {

@@ -19,7 +19,7 @@ final class UserWorkload: NodeWorkload {
     private func grant(_ patterns: [String], at node: SimulatedNode) {
         let keys = patterns.map { "~" + space.key($0) }.joined(separator: " ")
         node.usersText = "\(Self.defaultUser)\nuser \(login[0]) on >\(login[1]) \(keys) +@all"
-        space.run.simulation.after(.zero) { node.process?.perform { node.process?.host?.front.useUsers() } }
+        space.run.simulation.after(.zero) { node.process?.perform { node.process?.front.useUsers() } }
     }
 
     private func reach(_ program: Program, _ connection: ClientConnection) throws {

@@ -68,8 +68,7 @@ final class ValueWorkload: NodeWorkload {
         attempted.insert("\(database) \(key)")
         let request = Request([kind.write[0], key] + kind.write.dropFirst(), space.run.way(program))
         guard try ClientConnection(program, database: database).send(request).isDone else { return }
-        // Below feature level 4, hashes and sets do not keep their order.
-        let isOrdered = program.simulation.formerLevel == nil && kind.read != search
+        let isOrdered = kind.read != search
         let value = Value(key: key, database: database, read: kind.read, expected: kind.expected, isOrdered: isOrdered)
         if kind.write[0] == "SETBIT", try !moveBit(of: value, program) { return }
         values.append(value)

@@ -7,7 +7,7 @@ final class WatchWorkload: NodeWorkload {
     private var markers: [String] = []
 
     override func start() {
-        space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 2) { [self] program, connection in
             try watch(program, connection)
             // A failed attempt may leave the connection with a watched key.
             connection.close()

@@ -8,7 +8,7 @@ final class WindowWorkload: NodeWorkload {
     private var questions: [[String]] = []
 
     override func start() {
-        space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 2) { [self] program, connection in
             let key = space.key("\(program.random.below(3))")
             let lifetime = "\(program.random.pick([1, 2, 5, 20, 200]))"
             switch program.random.below(5) {

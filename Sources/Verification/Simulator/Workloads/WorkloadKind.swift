@@ -33,10 +33,9 @@ struct Keyspace {
     }
 
     /// Starts clients that repeat `step` until the load ends. Now and then each goes to another node.
-    func repeating(count: Int = 1, needsNewestLevel: Bool = false, _ step: @escaping (Program, ClientConnection) throws -> Void) {
+    func repeating(count: Int = 1, _ step: @escaping (Program, ClientConnection) throws -> Void) {
         run.startClient(name, count: count) { program in
             let connection = connection(program)
-            if needsNewestLevel { try program.sleep { run.hasNewestLevel() || !run.simulation.isUnderLoad } }
             while try program.think() {
                 try step(program, connection)
                 if program.random.isTrue(perMille: 80) { connection.close() }
@@ -52,11 +51,6 @@ enum WorkloadKind: String, CaseIterable {
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase, countedDatabase, emptiedDatabase) = (7, 9, 11, 12)
-    /// The lowest seeds with these workloads. Tests and planted bugs rely on the runs of lower seeds.
-    private static let firstCrossingSeed: UInt64 = 30_000
-    private static let firstAgeingSeed: UInt64 = 50_000
-    private static let firstTypesSeed: UInt64 = 60_000
-    private static let firstOrderSeed: UInt64 = 70_000
 
     /// Draws a seed's workloads. There are only a few, so that they meet on the same keys and still leave the run short.
     static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [NodeWorkload] {
@@ -73,18 +67,18 @@ enum WorkloadKind: String, CaseIterable {
         var kinds: [WorkloadKind] =
             [.values, .appends] + needed + weighted.shuffled(using: &random).prefix(4)
             + (run.simulation.limits.shard.longCommandStepWorkUnitsMax < 1000 ? [.bulk] : [])
-            + (seed >= ClusterPlan.firstRecentSeed && random.isTrue(perMille: 300) ? [.pipelines] : [])
-            + (seed >= firstCrossingSeed && random.isTrue(perMille: 600) ? [.crossings] : [])
-        if seed >= firstAgeingSeed { kinds.append([.ageing, .ageing, .priorities, .pairs, .joins][Int(seed % 5)]) }
-        if seed >= firstTypesSeed, seed % 4 == 3 { kinds.append(.types) }
-        if seed >= firstOrderSeed, seed % 4 == 0 { kinds.append(.order) }
-        if seed >= SubscriberWorkload.firstSeed, seed % 3 != 0 { kinds.append(.subscribers) }
+            + (random.isTrue(perMille: 300) ? [.pipelines] : [])
+            + (random.isTrue(perMille: 600) ? [.crossings] : [])
+        kinds.append([.ageing, .ageing, .priorities, .pairs, .joins][Int(seed % 5)])
+        if seed % 4 == 3 { kinds.append(.types) }
+        if seed % 4 == 0 { kinds.append(.order) }
+        if seed % 3 != 0 { kinds.append(.subscribers) }
         if run.simulation.options.aimsAtDistance {
             kinds += [[.fresh], [.fresh], [.fresh], [.fresh], [.overtaking], [.overtaking], []][Int(seed % 7)]
         }
-        if seed >= MoveWorkload.firstSeed, run.plan.hasMoves { kinds.append(.moves) }
-        if seed >= ShareWorkload.firstSeed, seed % 3 != 1 { kinds.append(.shares) }
-        if seed >= PointerWorkload.firstSeed, seed % 2 == 0 { kinds.append(.pointers) }
+        if run.plan.hasMoves { kinds.append(.moves) }
+        if seed % 3 != 1 { kinds.append(.shares) }
+        if seed % 2 == 0 { kinds.append(.pointers) }
         let favourite = 1 + random.below(run.plan.familyCount - 1)
         let omitted = run.simulation.options.omissions.commands
         return kinds.enumerated().compactMap { index, kind in

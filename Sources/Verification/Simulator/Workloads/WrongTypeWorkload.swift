@@ -3,7 +3,7 @@ import DecreeVirtualWorld
 /// A client blocks on a key right after a write has made it a string. It must get an error, even if the shard has yet to apply that write.
 final class WrongTypeWorkload: NodeWorkload {
     override func start() {
-        space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 2) { [self] program, connection in
             func newKey() -> String { space.key(space.run.newTag("k"), family: program.random.below(space.run.plan.familyCount)) }
             let strings = [newKey(), newKey()]
             guard try connection.send(Request(.plain, keys: strings, [["MSET"] + strings.flatMap { [$0, "text"] }])).isDone else { return }

@@ -4,6 +4,7 @@ import DecreePaxos
 import DecreeReplica
 import DecreeRouting
 import DecreeSQLite
+import DecreeScripting
 import DecreeSharding
 import DecreeStorage
 import DecreeVirtualWorld
@@ -18,6 +19,7 @@ final class NodeProcess {
     private(set) var shards: [ShardProcess] = []
     /// Those of `shards` that have a replica here. Only whole nodes lack some.
     var replicas: [ShardProcess] { shards.filter { $0.openServer != nil } }
+    private(set) lazy var front: SimulatedGateway = SimulatedGateway(self)
     /// Nil unless the run is one of whole nodes.
     private(set) var host: SimulatedHost?
     private var environment: StorageEnvironment?
@@ -84,7 +86,8 @@ final class NodeProcess {
             clock: RouterClock(
                 wallMilliseconds: { [unowned node] in UInt64(clamping: node.wallClockMicroseconds / 1000) },
                 now: { [unowned node] in node.clock.local(node.simulation.now) },
-                runAfter: { [unowned self] time, body in simulation.after(time) { [weak self] in self?.perform(body) } }))
+                runAfter: { [unowned self] time, body in simulation.after(time) { [weak self] in self?.perform(body) } }),
+            crossShardPort: front.engine.crossShardPort(on: front.loop))
         anyRouter = router
         host?.start(router)
     }
@@ -148,13 +151,13 @@ final class NodeProcess {
         if isOver { return }
         if isPaused || isBusy { return backlog.append(body) }
         deliver()
-        host?.front.runLoop()
+        front.runLoop()
         body()
-        if !isOver { host?.front.runLoop() }
+        if !isOver { front.runLoop() }
         let isAwaited = replicas.map { reports.mailbox.setAwaitedCompletions($0.server.awaitedCompletions, ofShard: $0.ordinal) }
         if isAwaited.contains(true) {
             deliver()
-            if !isOver { host?.front.runLoop() }
+            if !isOver { front.runLoop() }
         }
         fetchStorageWork()
     }
@@ -232,6 +235,7 @@ final class NodeProcess {
     func release() {
         for shard in shards { shard.release() }
         host?.release()
+        front.release()
         host = nil
         shards = []
         anyRouter = nil

@@ -151,7 +151,7 @@ final class ShardProcess {
             rolledUpTo: stores.appliedUpToAtOpen,
             earlierProcessesEndedBy: earlierProcessesEndedBy, ledger: self, table: self, snapshots: self,
             procedures: procedures(), network: self, timing: self, client: client,
-            elections: process.elections, leases: node.supportedLevel > .v1 ? process.leases : nil, ordinal: ordinal)
+            elections: process.elections, leases: process.leases, ordinal: ordinal)
         openServer = server
         return server
     }

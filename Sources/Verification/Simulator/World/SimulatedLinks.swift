@@ -80,7 +80,7 @@ final class SimulatedLinks {
             sign(.streamIn, back)
             if probeStream(there) { sign(.streamOut, there) }
             let processes = [node.process?.number, peer.process?.number]
-            if ends.updateValue(processes, forKey: there) != processes, let gateway = node.process?.host?.front.gateway {
+            if ends.updateValue(processes, forKey: there) != processes, let gateway = node.process?.front.gateway {
                 node.process?.perform {
                     gateway.scripts.sendScriptsToPeers()
                     gateway.pubSub?.restartProbesOfAllPeers()

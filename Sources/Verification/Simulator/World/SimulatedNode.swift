@@ -62,7 +62,7 @@ final class SimulatedNode {
         checkRandom = SeededRandom(seed: simulation.options.seed &+ UInt64(description.id.rawValue))
         disk = SimulatedDisk(seed: random.next())
         diskFaults = DiskFaults(seed: random.next())
-        isUpgraded = simulation.formerLevel == nil
+        isUpgraded = !simulation.startsWithLastRelease
         codec = FrameCodec(cluster: simulation.cluster, node: description.id)
         acceptors = simulation.cluster.shards.map { _ in AcceptorCheck(node: description.id) }
         clock = NodeClock(rate: Self.drawnRate(&random), offset: Int64(random.below(1_000_000_000)))
@@ -139,14 +139,10 @@ final class SimulatedNode {
             isUpgraded = true
             simulation.count("node upgraded")
         }
-        let version = supportedLevel >= .v4 ? WireVersion.newest : supportedLevel == .v1 ? WireVersion.first : Self.secondWireVersion
-        codec = FrameCodec(cluster: simulation.cluster, node: id, newestVersion: version, supportedLevel: supportedLevel)
+        codec = FrameCodec(cluster: simulation.cluster, node: id, supportedLevel: supportedLevel)
     }
 
-    var supportedLevel: FeatureLevel { isUpgraded ? .newest : simulation.formerLevel ?? .newest }
-
-    /// The newest protocol version of release 0.2.0.
-    private static let secondWireVersion: UInt8 = 4
+    var supportedLevel: FeatureLevel { isUpgraded ? .newest : .floor }
 
     /// Opens a replica while the process runs. Returns false if the disk has failed, which ends the process.
     func createReplica(_ open: () throws(StorageError) -> Void) -> Bool {

@@ -43,14 +43,11 @@ final class SimulatedTransport {
     }
 
     func send(_ message: NodeMessage, from sender: SimulatedNode, to receiver: NodeID) {
-        if sender.codec.version(for: receiver) > WireVersion.first { send(.node(message), from: sender, to: receiver) }
+        if sender.codec.knowsVersion(of: receiver) { send(.node(message), from: sender, to: receiver) }
     }
 
     private func send(_ section: Section, from sender: SimulatedNode, to receiver: NodeID, byStream: Bool = false) {
         let link = Link(from: sender.id, to: receiver)
-        if simulation.node(receiver).supportedLevel < .v4, section.needsFourthLevel {
-            simulation.fail("levels: \(receiver) runs a former release, and is sent \(section.transcriptText)")
-        }
         guard !network.isCut(link, .everything) else { return }
         simulation.statistics.messages += 1
         let bytes = frame(section, from: sender, to: receiver)
@@ -85,17 +82,17 @@ final class SimulatedTransport {
     // MARK: Connections
 
     func send(_ message: ServiceMessage, shard: ShardID, from sender: SimulatedNode, to: NodeID) {
-        guard shard != lostShard, sender.codec.supportedLevel(of: to).rawValue >= message.neededLevel else { return }
+        guard shard != lostShard else { return }
         if case .outcome = message, network.isCut(Link(from: sender.id, to: to), .outcomes) { return }
         if case .propose(_, _, _, let command) = message, SessionCommand.takesLocks(command) || SessionCommand.isCommit(command) {
             if network.isCut(Link(from: sender.id, to: to), SessionCommand.isCommit(command) ? .commits : .prepares) { return }
         }
-        // The production transport holds a query until the hello has come.
-        if case .query = message { sayHello(sender, simulation.node(to), perMille: 1000) }
+        // The production transport holds such a message until the hello has come.
+        if message.needsNegotiatedVersion { sayHello(sender, simulation.node(to), perMille: 1000) }
         send(.service(message, shard), from: sender, to: to, byStream: true)
     }
 
-    /// Sends a broadcast to each running node that can decode it, as the production transport does.
+    /// Sends a broadcast to each running node.
     func send(_ message: Broadcast, from sender: SimulatedNode) {
         for receiver in simulation.nodes where receiver !== sender { send(message, from: sender, to: receiver) }
     }
@@ -103,11 +100,7 @@ final class SimulatedTransport {
     func send(_ message: Broadcast, from sender: SimulatedNode, to receiver: SimulatedNode) {
         guard receiver.process != nil else { return }
         sayHello(sender, receiver, perMille: 1000)
-        guard sender.codec.supportedLevel(of: receiver.id) >= .v2 else { return }
-        if case .pubSub = message {
-            if sender.codec.acceptsPubSubPackets(receiver.id) { send(.broadcast(message), from: sender, to: receiver.id, byStream: true) }
-            return
-        }
+        if case .pubSub = message { return send(.broadcast(message), from: sender, to: receiver.id, byStream: true) }
         let bytes = frame(.broadcast(message), from: sender, to: receiver.id)
         stream(bytes, .broadcast(message), Link(from: sender.id, to: receiver.id))
     }
@@ -126,7 +119,10 @@ final class SimulatedTransport {
     }
 
     private func frame(_ section: Section, from sender: SimulatedNode, to: NodeID) -> ByteBuffer {
-        sayHello(sender, simulation.node(to))
+        // The production transport sends no message before the first hello, and begins each connection with one.
+        let receiver = simulation.node(to)
+        let areAcquainted = sender.codec.hasHello(from: to) && receiver.codec.hasHello(from: sender.id)
+        sayHello(sender, receiver, perMille: areAcquainted ? 100 : 1000)
         var buffer = ByteBuffer()
         let frame = sender.codec.openFrame(to: to, in: &buffer)
         buffer.writeImmutableBuffer(section.bytes(frame.version))
@@ -138,8 +134,8 @@ final class SimulatedTransport {
     }
 
     /// Exchanges hello messages at random moments, as probes do, in both directions.
-    func sayHello(_ one: SimulatedNode, _ other: SimulatedNode, perMille: Int = 100) {
-        guard one.codec.version(for: other.id) == WireVersion.first, min(one.supportedLevel, other.supportedLevel) > .v1,
+    func sayHello(_ one: SimulatedNode, _ other: SimulatedNode, perMille: Int) {
+        guard !one.codec.knowsVersion(of: other.id),
             simulation.releaseRandom.isTrue(perMille: perMille), let process = one.process, let otherProcess = other.process
         else { return }
         one.codec.clusterIdentity = process.clusterIdentity
@@ -186,27 +182,13 @@ extension NodeProcess {
                 shards.first { $0.description.id == id }?.received(message, from: sender)
             }
         case .node(let message): received(message, from: sender)
-        case .broadcast(let message): host?.front.gateway?.handleBroadcast(message)
+        case .broadcast(let message): front.gateway?.handleBroadcast(message)
         case .link: break
         }
     }
 }
 
 extension Section {
-    /// Whether the section needs feature level 4. Frames of every version can carry such sections, and a simulated older release would
-    /// understand them, unlike a real one.
-    fileprivate var needsFourthLevel: Bool {
-        if case .broadcast(.pubSub) = self { return true }
-        if case .node(.heartbeat(let heartbeat)) = self { return heartbeat.readGrants != nil }
-        guard case .envelope(let envelope, _) = self else { return false }
-        return switch envelope.message {
-        case .mark, .readGrant: true
-        case .handover(let message): !message.holders.isEmpty
-        case .accepted(let message): message.acknowledgement.ballot.node != envelope.to.node
-        default: false
-        }
-    }
-
     /// Whether the decoded section equals the sent one. An older version omits some fields, so this compares the encoded bytes.
     fileprivate func encodesLike(_ sent: Section, version: UInt8) -> Bool { bytes(version) == sent.bytes(version) }
 

@@ -66,16 +66,12 @@ extension Simulation {
             checkLiveness(workload, without: [])
         }
         if isBootstrapped, isWhole, options.scenario == nil, !options.changesMembers { checkPartition(workload) }
-        if isSplitHeldUpByMember {
-            forceReplacement()
-            settle()
-        }
         // After this, every open request has been answered or has timed out, and every table is committed.
         run(for: cluster.settings.requestTimeout + .milliseconds(500))
         // A command may have been refused late by the shard that had its keys before.
         if options.movesKeys { run(for: cluster.settings.requestTimeout) }
         // A node whose files are damaged is not replaced.
-        if !run(atMost: Self.settlingTime, until: { self.haveKeysMoved }), violations.isEmpty, !isSplitHeldUpByMember {
+        if !run(atMost: Self.settlingTime, until: { self.haveKeysMoved }), violations.isEmpty {
             fail("liveness: all is well, and keys have not moved to their shards\(views)")
         }
         finish()

@@ -31,7 +31,6 @@ package final class Simulation {
     var endings: [String] = []
     /// The time by which the last node that found its table wrong should have restarted.
     var repairEndsAt = Instant.zero
-    var isReplacementForced = false
     private static let journalMax = 400
     private static let lineLengthMax = 240
 
@@ -59,8 +58,8 @@ package final class Simulation {
     var areElectionsCrowded = false
     /// Whether clients are still sending commands.
     var isUnderLoad = true
-    /// Set if every node starts with the former release of this feature level, and is upgraded at one of its restarts.
-    let formerLevel: FeatureLevel?
+    /// Whether every node starts with the last release, and is upgraded at one of its restarts.
+    let startsWithLastRelease: Bool
     var votes: [Votes] = []
     /// The peak contents of any table of a shard, by the shard's ordinal. A copy of a table keeps its free pages.
     var tablePeaks: [Int: FileCheck.Content] = [:]
@@ -90,7 +89,7 @@ package final class Simulation {
         random = SeededRandom(seed: options.seed, .play)
         faultRandom = SeededRandom(seed: options.seed, .faults)
         var releaseRandom = SeededRandom(seed: options.seed, .releases)
-        formerLevel = options.formerLevel(&releaseRandom)
+        startsWithLastRelease = options.startsWithLastRelease(&releaseRandom)
         self.releaseRandom = releaseRandom
         plan = options.isWholeNode ? ClusterPlan(options) : nil
         cluster = plan?.groups ?? .drawn(options)

@@ -51,8 +51,8 @@ struct SimulationLimits {
         // Five distant nodes that keep short sessions alive would never all be idle at the end.
         shard.sessionTimeToLive = random.pick([600, 600, 20, isWide ? 20 : 6].map { TimeSpan.milliseconds($0 * 1000) })
         drawLog(&random)
-        if seed >= 10_000, !seed.isMultiple(of: 2) { cacheBytes = random.pick([4 << 30, 40_000]) }
-        if seed >= 10_000, seed.isMultiple(of: 3) {
+        if !seed.isMultiple(of: 2) { cacheBytes = random.pick([4 << 30, 40_000]) }
+        if seed.isMultiple(of: 3) {
             pacing = FileLayer.Pacing(syncedBytes: 64 << 10, truncatedBytes: 40 << 10, rests: false)
         }
         // With a small instruction budget, the longer scripts or all of them run on their own thread.

@@ -69,21 +69,20 @@ package struct SimulationOptions: Hashable, Sendable {
     /// Whether clients send only reads for most of the run, so that faults hit quiescent groups. This happens in some runs.
     var hasLulls: Bool { isPlain && draws(.lulls, perMille: 250) }
 
-    /// Whether some replicas are witnesses. This happens in some runs. Tests and mutants rely on the runs of low seeds, which draw none.
+    /// Whether some replicas are witnesses. This happens in some runs.
     var hasWitnesses: Bool {
         guard !isWholeNode, scenario == nil else { return scenario == .witness }
-        return forcesWitnesses || isPlain && seed >= 10_000 && draws(.witnesses, perMille: 200)
+        return forcesWitnesses || isPlain && draws(.witnesses, perMille: 200)
     }
 
-    /// Whether running nodes adopt new maps. Like witnesses, low seeds do not draw this.
-    var changesMaps: Bool { isPlain && seed >= 10_000 && draws(.maps, perMille: movesKeys ? 600 : 100) }
+    /// Whether running nodes adopt new maps.
+    var changesMaps: Bool { isPlain && draws(.maps, perMille: movesKeys ? 600 : 100) }
 
-    /// Whether the run has the clients and faults that target early learning and read leases. Tests and mutants rely on lower seeds, which
-    /// draw none.
-    var aimsAtDistance: Bool { scenario == nil && planned == nil && recordsCallsOfNode == nil && (seed >= 80_000 || reads != nil) }
+    /// Whether the run has the clients and faults that target early learning and read leases.
+    var aimsAtDistance: Bool { scenario == nil && planned == nil && recordsCallsOfNode == nil }
 
-    /// Whether the cluster has `replace: automatic`. Tests and mutants rely on lower seeds, which never draw it.
-    var replacesAutomatically: Bool { seed >= 90_000 && draws(.replacement, perMille: 500) }
+    /// Whether the cluster has `replace: automatic`.
+    var replacesAutomatically: Bool { draws(.replacement, perMille: 500) }
 
     /// Whether shards have `reads: everywhere`, at least some of them for some time.
     var hasReadLeases: Bool { reads.map { $0 == .everywhere } ?? (aimsAtDistance && draws(.readLeases, perMille: 550)) }
@@ -91,19 +90,9 @@ package struct SimulationOptions: Hashable, Sendable {
     /// Whether shards have different read modes, and switch them under load.
     var switchesReads: Bool { reads == nil && hasReadLeases && draws(.readSwitches, perMille: 450) }
 
-    /// The feature level of the release with which all nodes start; nil for the newest. Low seeds draw only the first release.
-    func formerLevel(_ random: inout SeededRandom) -> FeatureLevel? {
-        guard random.isTrue(perMille: 300), !changesMembers, !movesKeys, scenario == nil, planned == nil, !omissions.noise, !hasWitnesses
-        else { return nil }
-        if aimsAtDistance, draws(.lastRelease, perMille: 400) {
-            guard seed >= 100_000, draws(.formerRelease, perMille: 600) else { return .v3 }
-            if seed >= PointerWorkload.firstSeed, seed % 5 < 3 { return seed % 5 == 0 ? .v6 : .v7 }
-            return seed >= 110_000 && !seed.isMultiple(of: 3) ? .v5 : .v4
-        }
-        let isSecond = draws(.formerRelease, perMille: 500)
-        // The first release has few of the commands that clients of whole nodes send.
-        if isWholeNode { return isSecond ? .v2 : seed >= 70_000 ? .v3 : nil }
-        return isSecond && seed >= 10_000 ? .v2 : .v1
+    /// Whether all nodes start with the last release, and are upgraded at their restarts.
+    func startsWithLastRelease(_ random: inout SeededRandom) -> Bool {
+        random.isTrue(perMille: 300) && scenario == nil && planned == nil && !omissions.noise
     }
 
     /// The command that repeats this run.

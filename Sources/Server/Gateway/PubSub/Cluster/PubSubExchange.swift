@@ -14,7 +14,6 @@ package final class PubSubExchange {
     private let ownNodeID: NodeID
     private let ownProcessID: UInt64
     private let limits: PubSubLimits
-    private let peerRunsOlderRelease: (NodeID) -> Bool
     private let sendToNode: (Broadcast, NodeID) -> Void
     private var peers: [Peer] = []
     /// The nodes to which this node has direct stream connections. They can relay packets to the peers that it can't reach directly.
@@ -47,18 +46,15 @@ package final class PubSubExchange {
 
     /// - Parameters:
     ///   - ownProcessID: a nonzero id that differs at each start of this node, so that peers can detect a restart.
-    ///   - peerRunsOlderRelease: whether a peer is known to run a release that does not understand Pub/Sub batches.
     ///   - send: sends a message to a peer. Delivery is not guaranteed.
     package init(
         _ gateway: Gateway, ownNodeID: NodeID, ownProcessID: UInt64, limits: PubSubLimits = PubSubLimits(),
-        peerRunsOlderRelease: @escaping (NodeID) -> Bool,
         send: @escaping (Broadcast, NodeID) -> Void
     ) {
         self.gateway = gateway
         self.ownNodeID = ownNodeID
         self.ownProcessID = ownProcessID
         self.limits = limits
-        self.peerRunsOlderRelease = peerRunsOlderRelease
         sendToNode = send
         gateway.shared.clients.withLock { $0.subscriptions.startRecordingCountChanges() }
     }
@@ -109,7 +105,7 @@ package final class PubSubExchange {
         isProbeTimerScheduled = false
         for peer in peers where peer.needsDeliveryProbes {
             peer.route.countTimerTick()
-            if !peer.route.isReachable || peerRunsOlderRelease(peer.id) {
+            if !peer.route.isReachable {
                 adjustRemoteSubscriberCounts(peer.inbound.discardPeerSubscriberCounts())
                 peer.outbound.dropExpiredBatches(at: now)
             }
@@ -143,12 +139,6 @@ package final class PubSubExchange {
             let entry = OutboundBatches.EncodedBatch(batch, at: now)
             for peer in peers {
                 peer.outbound.append(entry)
-                if peerRunsOlderRelease(peer.id) {
-                    for publication in batch.publications { sendToNode(.published(publication), peer.id) }
-                    // A peer on an older release never acknowledges batches, so discard them. Once upgraded, it is told that they were
-                    // dropped, and asks for all subscriber counts.
-                    peer.outbound.remove(throughBatchNumber: peer.outbound.lastQueuedBatchNumber)
-                }
                 sendBatches(to: peer)
             }
         }

@@ -1,0 +1,14 @@
+import DecreePaxos
+
+extension StatusDocument {
+    package var supportedLevel: UInt16 { supportedFeatureLevel ?? 1 }
+
+    /// Why this program refuses the node's release, or nil if it does not. The levels of the node's shards do not count, since a new or
+    /// restored shard begins at level 1.
+    var releaseRefusal: String? { supportedLevel < FeatureLevel.floor.rawValue ? FeatureLevel.refusal(of: node, running: version) : nil }
+}
+
+extension ClusterStatus {
+    /// The refusal of the first node that answers with too old a release, if there is one.
+    package var releaseRefusal: String? { nodes.lazy.compactMap { $0.status?.releaseRefusal }.first }
+}
