@@ -174,8 +174,11 @@ package struct GroupRead: WriteOperation {
             try open.addPending(entry.streamID, StreamDelivery(time: now, count: 1, consumer: consumer), in: &rows)
         }
         open.state.pendingCount += UInt64(pending.count)
-        open.state.last = last
         let stream = open.stream.header
+        if context.rules >= .eighth, try rows.mayHaveRemoved(after: open.state.last, before: entries[0].streamID, in: stream) {
+            open.state.readCount = nil
+        }
+        open.state.last = last
         // Derive an unknown count from the first entry, or it would depend on where a step ends.
         if open.state.readCount == nil, !context.isBelowLevel3 {
             open.state.readCount = try rows.addedCount(upTo: entries[0].streamID, in: stream)?.reduced(by: 1)

@@ -214,6 +214,12 @@ extension ReadableRows {
         return rules >= .eighth ? lag.map { min($0, stream.count) } : lag
     }
 
+    /// Whether any entry after `last` may have been deleted, or trimmed so that `next` has become the first.
+    func mayHaveRemoved(after last: StreamID, before next: StreamID, in stream: Collection) throws -> Bool {
+        let state = stream.streamState
+        return try state.removed > last || state.addedCount > stream.count && firstEntry(of: stream)?.streamID == next
+    }
+
     /// How many entries were ever added up to this ID. Nil if that is unknown, because later ones may have been removed.
     func addedCount(upTo id: StreamID, in stream: Collection) throws -> UInt64? {
         let state = stream.streamState
