@@ -97,6 +97,37 @@ extension ClusterTests {
                 }
                 cluster.expect(isSettled, "the former cluster's node is not refused")
                 cluster.expect(reply?.isRefusal == true, "GET answers \(String(describing: reply))")
+                let saved = cluster.directory + "/saved"
+                let backup = try cluster.decree(["backup", "--endpoint", "\(first.client)", "--out", saved], endsWith: 69)
+                cluster.expect(backup.contains("two clusters"), backup)
+                cluster.kill(cluster.nodes)
+                let sources = ["--from", cluster.data(of: first), "--from", former, "--config", cluster.configuration]
+                let restore = try cluster.decree(["restore", "--out", saved] + sources, endsWith: 78)
+                cluster.expect(restore.contains("two clusters"), restore)
+            }
+        }
+
+        @Test(.timeLimit(.minutes(4))) func restoredClusterRefusesAForgottenNodeThatStillRuns() async throws {
+            let (identifying, other) = ShardID(name: "low") < ShardID(name: "high") ? ("low", "high") : ("high", "low")
+            let shards = "  \(identifying): { keys: ..m, nodes: [dc1] }\n  \(other): { keys: m.., nodes: [dc4] }"
+            try await withCluster(try Cluster(nodeCount: 4, shards: shards)) { cluster in
+                let (first, restored, backup) = (cluster.nodes[0], Array(cluster.nodes.dropLast()), cluster.directory + "/backup")
+                try cluster.startAll()
+                for key in ["a", "visits"] { cluster.insist("SET", key, "saved") }
+                try cluster.succeed("backup", "--endpoint", "\(first.client)", "--out", backup)
+                cluster.insist("SET", "visits", "later")
+                cluster.kill(restored)
+                for node in restored {
+                    try FileManager.default.removeItem(atPath: cluster.data(of: node))
+                    try cluster.succeed("restore", "--from", backup, "--node", node.name, "--data", cluster.data(of: node))
+                }
+                for node in restored { try cluster.start(node) }
+                let isRefused = Deadline(60).wait {
+                    let reply = try? RESPClient.ask(first.client, ["GET", "visits"], seconds: 30)
+                    cluster.expect(reply?.text != "later", "the former cluster has answered")
+                    return cluster.logText(of: first).contains("another cluster")
+                }
+                cluster.expect(isRefused, "the former cluster's node is not refused")
             }
         }
 

@@ -1,7 +1,7 @@
 import DecreePaxos
 import Testing
 
-/// Tests what a leader does with a command that release 0.2.0 accepted but could not send.
+/// Tests commands of many megabytes.
 @Suite struct OversizedEntryTests {
     private static let messageBytesMax: Int = 16 << 20
 
@@ -34,12 +34,8 @@ import Testing
         #expect(fixture.mail.isEmpty == isAnnounced)
     }
 
-    @Test func recoveryDropsACommandTooLargeToHaveBeenSent() throws {
-        #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax + 1, voters: 3) == [4])
-    }
-
-    @Test func recoveryKeepsALargeCommandThatMayHaveBeenChosen() throws {
-        #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax, voters: 3) == [Self.messageBytesMax, 4])
-        #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax + 1, voters: 1) == [Self.messageBytesMax + 1, 4])
+    /// Release 0.2.0 has accepted commands that its own messages could not carry.
+    @Test(arguments: [1, 3] as [UInt16]) func recoveryKeepsACommandLargerThanAnOldMessage(voters: UInt16) throws {
+        #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax + 1, voters: voters) == [Self.messageBytesMax + 1, 4])
     }
 }

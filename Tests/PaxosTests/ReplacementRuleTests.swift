@@ -138,7 +138,7 @@ import Testing
         var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 3)
         let stray = ReplicaIdentity(node: n3, incarnation: Incarnation(rawValue: 999), boot: Boot(rawValue: 1))
-        let message = Message.introduction(Introduction(stage: .notMember, members: [], wantsAnswer: false))
+        let message = Message.introduction(Introduction(stage: .notMember, members: [], supportedLevel: .floor, wantsAnswer: false))
         fixture.step(n1, .received(Envelope(from: stray, to: fixture.identity(n1), configuration: 0, message: message)))
         fixture.step(n1, .replacementWanted(n3))
         #expect(answers(fixture) == [.refused(.mayBeAlive)])

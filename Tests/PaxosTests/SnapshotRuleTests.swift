@@ -23,7 +23,7 @@ import Testing
         settings.retainedEntriesMax = 2
         var fixture = try Fixture(settings: settings)
         try fixture.elect(n1)
-        for round in 0..<6 {
+        for round in 0..<9 {
             fixture.propose(["\(round)"], at: n1)
             try fixture.settle()
         }
@@ -72,7 +72,7 @@ import Testing
     }
 
     @Test func prepareBelowCompactionPointIsAnsweredWithChosenIndex() throws {
-        var fixture = try makeBench()
+        var fixture = try makeBench(rounds: 9)
         fixture.restart(n1)
         fixture.pass(fixture.settings.electionTimeout)
         fixture.handle(.prepare(Prepare(ballot: Ballot(round: 9, node: n3), from: Slot(1), released: nil)), from: n3, at: n1)
@@ -172,6 +172,6 @@ import Testing
         let leader = try #require(fixture.leaderOfAll())
         fixture.propose(["a"], at: leader)
         try fixture.settle()
-        #expect(fixture.applied[fixture.index(leader)].map(\.slot) == [Slot(41), Slot(42)])
+        #expect(fixture.applied[fixture.index(leader)].map(\.slot) == [Slot(41), Slot(42), Slot(43)], "a no-operation, the level, and a")
     }
 }

@@ -24,6 +24,7 @@ import Testing
                 clients.tick()
             }
         }
+        clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(leader, isNotMember: false)
         for _ in 2...11 { clients.execute(.mutation(set("k", "1")), of: .nodeInternal) { replies.append($0) } }
         answer(1, .done)
@@ -44,6 +45,7 @@ import Testing
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
             if case .propose(let sent, _, _, _) = message { session = sent }
         }
+        clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(leader, isNotMember: false)
         for _ in 2...5 { clients.execute(.mutation(set("k", "1")), of: .nodeInternal) { replies.append($0) } }
         clients.received(.outcome(session: session, sequence: 1, .done), from: leader)
@@ -62,6 +64,7 @@ import Testing
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
             if case .propose(let session, let sequence, let previous, _) = message { sent.append((session, sequence, previous)) }
         }
+        clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(leader, isNotMember: false)
         for number: UInt64 in [2, 3, 2] { clients.execute(.mutation(set("k", "1")), of: ConnectionID(rawValue: number)) { _ in } }
         let session = try #require(sent.first).session
@@ -86,11 +89,13 @@ import Testing
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
             if case .propose(let session, let sequence, _, _) = message { sent.append((session, sequence)) }
         }
+        clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(leader, isNotMember: false)
         for _ in 2...21 { clients.execute(.mutation(set("k", String(repeating: "v", count: byteCount))), of: .nodeInternal) { _ in } }
         clients.received(.outcome(session: try #require(sent.first).session, sequence: 1, .done), from: leader)
         clock.now = clock.now + .milliseconds(3200)
         clients.tick()
+        clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(leader, isNotMember: false)
         #expect(sent.count { $0.sequence == 2 } > 1 && (sent.count { $0.sequence == 21 } > 1) == (byteCount == 1))
     }
@@ -102,6 +107,7 @@ import Testing
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
             if case .propose(let session, let sequence, _, _) = message { sent.append((session, sequence)) }
         }
+        clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(leader, isNotMember: false)
         clients.execute(.mutation(set("k", String(repeating: "v", count: byteCount))), of: .nodeInternal) { _ in }
         clients.received(.outcome(session: try #require(sent.first).session, sequence: 1, .done), from: leader)
@@ -125,6 +131,7 @@ import Testing
             clients.flushBatchedWrites()
         }
         clients.raiseFeatureLevel(to: .newest)
+        clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(leader, isNotMember: false)
         for _ in 0..<5000 { write() }
         clients.received(.outcome(session: try #require(sessions.first), sequence: 1, .failed(.sessionFull)), from: leader)
@@ -146,6 +153,7 @@ import Testing
             return last
         }
         clients.raiseFeatureLevel(to: .newest)
+        clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(leader, isNotMember: false)
         _ = try write(on: .nodeInternal, answered: .done)
         let waiting = try write(on: connection, answered: .failed(.deferred))
@@ -169,6 +177,7 @@ import Testing
             clients.received(.outcome(session: id.session, sequence: id.sequence, outcome), from: leader)
         }
         clients.raiseFeatureLevel(to: .newest)
+        clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(leader, isNotMember: false)
         write()
         try answer(sent.last, .done)
@@ -209,6 +218,7 @@ import Testing
             }
         }
         clients.raiseFeatureLevel(to: .newest)
+        clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(leader, isNotMember: false)
         var replies: [ServiceReply] = []
         write("slow", on: 5) { replies.append($0) }

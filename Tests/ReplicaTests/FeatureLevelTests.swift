@@ -65,7 +65,7 @@ import Testing
         shard.clients.learnLeaderFromStatus(nil)
         shard.server.execute(.query(.count), isLocal: false) { replies.append($0) }
         #expect(shard.clients.unansweredQueryCount == 1)
-        #expect(replies == Array(repeating: .failed(.replicaRemoved), count: 2))
+        #expect(replies == [.failed(.replicaRemoved)], "only the local read fails")
     }
 
     @Test func commandTimesOutWithoutALeader() throws {
@@ -76,6 +76,6 @@ import Testing
         #expect(shard.server.queueLengths.commandsAwaitingFeatureLevel == 1)
         shard.run(for: .milliseconds(6_000))
         #expect(shard.server.queueLengths.commandsAwaitingFeatureLevel == 0)
-        #expect(replies == [.failed(.unavailable("no leader was reached in time: nothing happened"))])
+        #expect(replies == [.failed(.unavailable("no leader of shard shard1 answered within 4000 ms"))])
     }
 }

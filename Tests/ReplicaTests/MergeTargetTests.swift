@@ -1,4 +1,5 @@
 import DecreePaxos
+import DecreeReplica
 import DecreeSharding
 import Testing
 
@@ -8,6 +9,7 @@ import Testing
         let (first, all) = (try KeyRange(text: "m.."), try KeyRange(text: "*"))
         let shard = try LoneShard(firstRange: first)
         #expect(shard.keysOfScripts == [first])
+        shard.server.clusterMapBecameKnown(isDirectoryClaimed: true)
         shard.run()
         #expect(shard.keysOfScripts == [all])
     }

@@ -1,6 +1,7 @@
 import DecreeCommands
 import DecreePaxos
 import DecreeReplica
+import DecreeRouting
 import DecreeShardState
 import Testing
 
@@ -27,6 +28,7 @@ import Testing
     @Test func resendsAreThrottledWhileTheLeaderRefuses() throws {
         let shard = try LoneShard(nodes: 3)
         shard.run()
+        shard.clients.raiseFeatureLevel(to: .floor)
         var replies: [ServiceReply] = []
         for number in 0..<count {
             shard.server.execute(.mutation(.write(Append(key: [1], value: [UInt8(number)]))), isLocal: false) { replies.append($0) }

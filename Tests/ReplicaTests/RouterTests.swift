@@ -108,7 +108,7 @@ import Testing
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [Self.node], shards: shards, settings: ClusterSettings()),
             shards: [first, second], nodeDescriber: Describer(), random: { 3 },
-            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { $1() }),
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { _, _ in }),
             crossShardPort: NoCrossShardRuns())
         let sort = try Command(request: ["SORT", "a", "GET", "a*"].map(bytes))
         #expect(router.shardPlacement(of: sort.keys.all) == .severalShards)

@@ -58,7 +58,7 @@ struct StorageLifeTests {
 
     /// The peer finds a snapshot at a node of its own release, or after it has been upgraded.
     @Test func peerWithAnOlderReleaseGetsNoSnapshot() throws {
-        let shard = try LoneShard(nodes: 3)
+        let shard = try LoneShard()
         shard.run()
         var problems: [ShardProblem] = []
         shard.server.onEvent = { if case .problem(let problem) = $0 { problems.append(problem) } }

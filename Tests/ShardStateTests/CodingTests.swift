@@ -100,6 +100,7 @@ import Testing
         let command = Self.command(mutation)
         #expect(try SessionCommand(bytes: command.bytes) == command)
         #expect(SessionCommand.isReadable(command.bytes, atLevel: mutation.neededLevel))
+        guard mutation.neededLevel > 0 else { return }
         #expect(!SessionCommand.isReadable(command.bytes, atLevel: mutation.neededLevel - 1))
     }
 

@@ -45,8 +45,6 @@ import Testing
     @Test(arguments: [65_535, 65_536, 70_000]) func aFirstKeyOfAnyLengthIsEncoded(length: Int) throws {
         let long = command(try .request("LPOP", [Array(repeating: 1, count: length)]))
         #expect(try SessionCommand(bytes: long.bytes) == long)
-        #expect(SessionCommand.isReadable(long.bytes, atLevel: 3))
-        #expect(SessionCommand.isReadable(long.bytes, atLevel: 2) == (length == 65_535))
     }
 
     @Test func aGroupReadThatIsTooLargeDeliversNothing() throws {

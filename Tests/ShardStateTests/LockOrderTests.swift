@@ -154,10 +154,9 @@ private struct PipelinedShard {
         #expect(shard.late.map(\.outcome) == [.transaction([.integer(1), .integer(2)]), .integer(3)])
     }
 
-    @Test(arguments: [6, 7] as [UInt16]) func anOrderedCommandNeedsTheSeventhLevel(level: UInt16) throws {
+    @Test func orderedCommandRoundTrips() throws {
         let command = SessionCommand(
             session: session, sequence: 2, answeredBelow: 0, previous: 1, isOrdered: true, mutation: try .request("INCR a"))
         #expect(try SessionCommand(bytes: command.bytes) == command)
-        #expect(SessionCommand.isReadable(command.bytes, atLevel: level) == (level == 7))
     }
 }

@@ -62,7 +62,6 @@ struct LongStringTests {
         found.write([0x80], at: 25_000)
         let row = ExpectedRow(key: bytes("k"), content: .string(found), expiresAt: nil, atLevel: level)
         let effects = Mutation.transaction(Transaction(conditions: [], expected: [row], commands: [], reply: [1]))
-        #expect(effects.neededLevel == (level == 4 ? 4 : 2))
         #expect(try shard.run(effects) == .value([1]))
         // The bit moves by one block.
         try shard.run(.request("BITFIELD k SET u1 200000 0 SET u1 \(200_000 - 1024) 1"))

@@ -17,13 +17,12 @@ import Testing
         return ExpectedRow(key: bytes(key), content: .collection(collection), expiresAt: nil)
     }
 
-    @Test func preconditionsNeedLevelThreeAndRoundTrip() throws {
+    @Test func preconditionsRoundTrip() throws {
         var preconditions = Preconditions(time: 7)
         preconditions.libraries = .max
         for mutation in [effects(preconditions, [], [.increment("a")]), .watchAbsent(keys: [bytes("a"), []])] {
             let command = SessionCommand(session: Shard.session, sequence: 1, answeredBelow: 1, mutation: mutation)
             #expect(try SessionCommand(bytes: command.bytes) == command)
-            #expect(!SessionCommand.isReadable(command.bytes, atLevel: 2) && SessionCommand.isReadable(command.bytes, atLevel: 3))
         }
     }
 

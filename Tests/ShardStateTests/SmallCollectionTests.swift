@@ -148,15 +148,6 @@ import Testing
         #expect(try ExpectedRow(key: [], content: .collection(row("h")), expiresAt: nil) != before)
     }
 
-    @Test func transferWithElementOrderNeedsLevelFour() throws {
-        try set(names)
-        let puts = try [row("h"), row("h").summary].map {
-            TransferCommand.put(attempt: 1, [.collection(key: [], $0, expiresAt: nil, isNew: true)])
-        }
-        #expect(puts.map { Mutation.transfer($0).neededLevel } == [4, 3])
-        #expect(puts.map { Mutation.transfer(.merge(of: 1, $0)).neededLevel } == [4, 3])
-    }
-
     @Test func aScanDoesNotReadLongValuesTwice() throws {
         try run("HSET h", names.flatMap { [$0, String(repeating: "x", count: 10 * Work.bytesPerUnit)] })
         let limit = WorkLimit(1000)

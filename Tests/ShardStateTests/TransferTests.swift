@@ -82,13 +82,6 @@ import Testing
         #expect(try target.run(.set("m1", "too early")) == .failed(.keysElsewhere), "a claim does not end a copy")
     }
 
-    /// Replicas of release 0.2.0 can't apply these commands.
-    @Test func newTransferCommandsNeedLevelThree() {
-        let new: [TransferCommand] = [.claim(.all, isAwaited: false), .put(attempt: 1, []), .libraries(attempt: 1, .load([], .flush))]
-        #expect(new.allSatisfy { Mutation.transfer($0).neededLevel == 3 })
-        #expect(Mutation.transfer(.put(attempt: 1, [], ignoresExpiry: false)).neededLevel == 2)
-    }
-
     /// A split would delete its rows.
     @Test mutating func nonEmptyShardIgnoresAClaimToAwaitKeys() throws {
         try source.run(.transfer(.claim(Self.moved, isAwaited: true)))

@@ -9,7 +9,7 @@ import DecreeStorageFixtures
 import Foundation
 import Testing
 
-/// A fake node with the shards a and b, which serves a real snapshot in small chunks. Its release does not serve logs for backups.
+/// A fake node with the shards a and b, which serves a real snapshot in small chunks. The logs end where the snapshots do.
 private final class OneNode: BackupSource {
     static let chunkBytes: Int = 4096
 
@@ -56,7 +56,7 @@ private final class OneNode: BackupSource {
         }
         let text = """
             { "cluster": "demo", "nodes": [{ "name": "dc1", "datacenter": "D", "client": "h:1", "status": {
-              "version": "0.1.0", "cluster": "demo", "node": "dc1", "datacenter": "D", "processID": 1, "uptimeSeconds": 1, "clients": 0,
+              "version": "0.7.0", "cluster": "demo", "node": "dc1", "datacenter": "D", "processID": 1, "uptimeSeconds": 1, "clients": 0,
               "nodes": [], "shards": [\(shards.joined(separator: ", "))], "peers": [],
               "transport": {
                 "datagramsSent": 0, "datagramsReceived": 0, "datagramBytesSent": 0, "datagramBytesReceived": 0, "streamFramesSent": 0,
@@ -74,6 +74,11 @@ private final class OneNode: BackupSource {
         while !pipeline.isAnswered {
             inFlight += pipeline.takeRequestsToSend()
             inFlightMax = max(inFlightMax, inFlight.count)
+            if inFlight[0][1] == "LOG" {
+                guard inFlight[0][2] == "END" else { return QueryError(reply: "ERR there are no later entries") }
+                try take(.integer(2))
+                return nil
+            }
             let words = Array(inFlight[0].dropFirst(2))
             requests.append(words)
             onRequest(words)

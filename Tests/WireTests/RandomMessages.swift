@@ -181,7 +181,8 @@ struct MessageMaker {
         }
         let hello = Hello(
             newestVersion: UInt8(1 + count(9)), supportedLevel: level(), cluster: word(), shards: word(),
-            name: UInt32(truncatingIfNeeded: word()), mapEpoch: coin() ? word() : 0, mapIdentity: coin() ? word() : 0)
+            name: UInt32(truncatingIfNeeded: word()), mapEpoch: coin() ? word() : 0, mapIdentity: coin() ? word() : 0,
+            mapGenesis: coin() ? word() : 0)
         let links: [LinkMessage] = [
             .greeting, .probe(number: word(), hello: nil, padding: count(30)), .probe(number: word(), hello: hello, padding: count(30)),
             .echo(number: word()),

@@ -148,6 +148,23 @@ import Testing
         try greet()
     }
 
+    /// A directory of release 0.7.0 has no identity.
+    @Test func mapGenesisSeparatesClustersIfANodeLacksTheIdentity() throws {
+        (receiver.mapIdentity, receiver.mapGenesis, sender.mapGenesis) = (1, 5, 6)
+        #expect(throws: WireError.foreignCluster) { try receiver.heard(sender.hello, from: one) }
+        #expect(throws: WireError.foreignCluster) { try sender.heard(receiver.hello, from: two) }
+        sender.mapIdentity = 1
+        try greet()
+    }
+
+    @Test func peerIsUnconfirmedUntilThisNodeKnowsTheIdentity() throws {
+        (receiver.clusterIdentity, sender.mapIdentity) = (7, 1)
+        try greet()
+        #expect(receiver.isUnconfirmed(one) && !sender.isUnconfirmed(two))
+        receiver.mapIdentity = 1
+        #expect(!receiver.isUnconfirmed(one))
+    }
+
     @Test func aRefusedHelloLeavesThePeerAsItWas() throws {
         receiver.clusterIdentity = 7
         try greet()

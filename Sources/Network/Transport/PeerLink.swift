@@ -113,6 +113,8 @@ final class PeerLink {
 
     func send(_ body: ServiceMessage, shard: ShardID) {
         guard body.needsNegotiatedVersion ? codec.knowsVersion(of: peer) : isAdmitted else { return hold(.service(body, shard)) }
+        // A former cluster's node would answer from its own data. The map is exempt, since it has the identity.
+        guard shard == ClusterDescription.mapID || !codec.isUnconfirmed(peer) else { return hold(.service(body, shard)) }
         connection?.send { $0.writeSection(body, shard: shard, version: $1) }
     }
 

@@ -153,6 +153,12 @@ package final class PeerTransport: NetworkPort {
             uniqueKeysWithValues: links.compactMap { $0?.peer }.compactMap { peer in codec.mapIdentity(of: peer).map { (peer, $0) } })
     }
 
+    /// Must be set once it is known (see `FrameCodec.mapGenesis`).
+    package var mapGenesis: UInt64 {
+        get { codec.mapGenesis }
+        set { codec.mapGenesis = newValue }
+    }
+
     /// Must be set once it is known (see `FrameCodec.mapIdentity`).
     package var mapIdentity: UInt64 {
         get { codec.mapIdentity }

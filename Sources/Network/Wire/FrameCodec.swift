@@ -22,6 +22,8 @@ package final class FrameCodec {
     package var clusterIdentity: UInt64 = 0
     /// A random number in the cluster's map, or 0. It tells clusters apart if one of two nodes does not know `clusterIdentity`.
     package var mapIdentity: UInt64 = 0
+    /// The genesis checksum of this node's replica of the map, or 0. It serves if a node does not know `mapIdentity` either.
+    package var mapGenesis: UInt64 = 0
     package var mapEpoch: UInt64 = 0
 
     private struct Peer {
@@ -30,6 +32,7 @@ package final class FrameCodec {
         var hasSaidHello = false
         var mapEpoch: UInt64 = 0
         var mapIdentity: UInt64 = 0
+        var clusterIdentity: UInt64 = 0
     }
 
     /// Pass a lower `supportedLevel` to simulate an older release.
@@ -59,7 +62,7 @@ package final class FrameCodec {
     package var hello: Hello {
         Hello(
             newestVersion: WireVersion.newest, supportedLevel: supportedLevel, cluster: clusterIdentity, shards: shards,
-            name: names[Int(node.rawValue)], mapEpoch: mapEpoch, mapIdentity: mapIdentity)
+            name: names[Int(node.rawValue)], mapEpoch: mapEpoch, mapIdentity: mapIdentity, mapGenesis: mapGenesis)
     }
 
     /// Records the hello of a peer's probe. Throws, and records nothing, if the sender is of another cluster or too old a release.
@@ -67,7 +70,7 @@ package final class FrameCodec {
         try check(hello, from: peer)
         peers[Int(peer.rawValue)] = Peer(
             version: min(WireVersion.newest, max(WireVersion.floor, hello.newestVersion)), hasSaidHello: true, mapEpoch: hello.mapEpoch,
-            mapIdentity: hello.mapIdentity)
+            mapIdentity: hello.mapIdentity, clusterIdentity: hello.cluster)
     }
 
     /// Throws if the frame has a hello that `heard` would refuse. A version 3 header does not distinguish two clusters with the same name
@@ -105,7 +108,14 @@ package final class FrameCodec {
     /// Whether the hello is of another map. Equal cluster identities prove more, so this counts only if those can't be compared.
     private func hasForeignMap(_ hello: Hello) -> Bool {
         guard hello.cluster == 0 || clusterIdentity == 0 else { return false }
-        return hello.mapIdentity != 0 && mapIdentity != 0 && hello.mapIdentity != mapIdentity
+        if hello.mapIdentity != 0, mapIdentity != 0 { return hello.mapIdentity != mapIdentity }
+        return hello.mapGenesis != 0 && mapGenesis != 0 && hello.mapGenesis != mapGenesis
+    }
+
+    /// Whether the peer may turn out to be of another cluster, once this node has read the map's identity.
+    package func isUnconfirmed(_ peer: NodeID) -> Bool {
+        let known = peers[Int(peer.rawValue)]
+        return mapIdentity == 0 && known.mapIdentity != 0 && (known.clusterIdentity == 0 || clusterIdentity == 0)
     }
 
     // MARK: Writing

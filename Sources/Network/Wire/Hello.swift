@@ -5,7 +5,7 @@ import NIOCore
 ///
 ///     newest version u8 (never 0), supported feature level u16, identity of the cluster u64 (0: not known yet),
 ///     checksum of the cluster's name and shards u64, hash of the sender's name u32, epoch of the sender's map u64,
-///     identity of the map u64 (zeros at the end are left out)
+///     identity of the map u64, genesis of the map's group u64 (zeros at the end are left out)
 package struct Hello: Hashable, Sendable {
     private static let byteCountMin: Int = 23
 
@@ -20,10 +20,12 @@ package struct Hello: Hashable, Sendable {
     package private(set) var mapEpoch: UInt64
     /// 0 if the sender has not read the map's identity yet, or is older than release 0.8.0.
     package private(set) var mapIdentity: UInt64
+    /// 0 if the sender has no replica of the map, or is older than release 0.8.0.
+    package private(set) var mapGenesis: UInt64
 
     package init(
         newestVersion: UInt8, supportedLevel: FeatureLevel, cluster: UInt64, shards: UInt64, name: UInt32, mapEpoch: UInt64 = 0,
-        mapIdentity: UInt64 = 0
+        mapIdentity: UInt64 = 0, mapGenesis: UInt64 = 0
     ) {
         self.newestVersion = newestVersion
         self.supportedLevel = supportedLevel
@@ -32,14 +34,16 @@ package struct Hello: Hashable, Sendable {
         self.name = name
         self.mapEpoch = mapEpoch
         self.mapIdentity = mapIdentity
+        self.mapGenesis = mapGenesis
     }
 
-    package var byteCount: Int { Self.byteCountMin + (mapIdentity != 0 ? 16 : mapEpoch != 0 ? 8 : 0) }
+    package var byteCount: Int { Self.byteCountMin + 8 * mapFields.count }
+
+    private var mapFields: [UInt64] { [mapEpoch, mapIdentity, mapGenesis].reversed().drop { $0 == 0 }.reversed() }
 
     func write(to bytes: inout ByteBuffer) {
         bytes.writeMultipleIntegers(newestVersion, supportedLevel.rawValue, cluster, shards, name, endianness: .little)
-        if mapEpoch != 0 || mapIdentity != 0 { bytes.writeLittleEndian(mapEpoch) }
-        if mapIdentity != 0 { bytes.writeLittleEndian(mapIdentity) }
+        for field in mapFields { bytes.writeLittleEndian(field) }
     }
 
     /// Decodes a hello. Returns nil if there is none, as in a probe of release 0.1.0.
@@ -52,6 +56,7 @@ package struct Hello: Hashable, Sendable {
             shards: try reader.integer(), name: try reader.integer())
         if reader.remaining >= 8 { hello.mapEpoch = try reader.integer() }
         if reader.remaining >= 8 { hello.mapIdentity = try reader.integer() }
+        if reader.remaining >= 8 { hello.mapGenesis = try reader.integer() }
         return hello
     }
 }

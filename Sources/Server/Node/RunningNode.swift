@@ -38,7 +38,6 @@ package final class RunningNode: Sendable {
         let node = configuration.node
         let (access, usersInFiles) = try AccessFiles.read(configurationPath, cluster, node)
         let hasMap = configuration.copy != nil
-        let mapIdentity = MapIdentity(in: directory, hadMap: hasMap)
         let leftovers = LeftoverReplicas(configuration)
         let knownChanges = try NodeUsers.copy(in: directory)
         let isNew = knownChanges == nil || NodeUsers.isNew(directory, hasMap: hasMap)
@@ -60,7 +59,10 @@ package final class RunningNode: Sendable {
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
         storage.describe(cluster, to: log)
         for problem in SecretFiles.protectAll(in: directory, socket: node.socket) { log.warning("\(problem)") }
-        do { try DirectoryClaim.createID(in: directory, ifNewBy: storage.openedLedgers) } catch { log.warning("\(error)") }
+        do throws(ExitFailure) {
+            try DirectoryClaim.createID(in: directory, ifNewBy: storage.openedLedgers)
+            try MapIdentity.markIfRestored(directory, ledgers: storage.openedLedgers)
+        } catch { log.warning("\(error)") }
         do throws(ExitFailure) {
             try protections.record(files: usersInFiles)
             try protections.record(cluster.encryption)
@@ -88,9 +90,7 @@ package final class RunningNode: Sendable {
         let parts = NodeParts(
             groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
             encryption: access.encryption, facts: SharedNodeInfo(users: protection.admitted(users)), fileText: configuration.text,
-            mapIdentity: mapIdentity,
-            requests: requests,
-            manager: manager, log: log)
+            mapIdentity: MapIdentity(in: directory, hadMap: hasMap), requests: requests, manager: manager, log: log)
         do {
             runtime = try await .start(
                 parts, map: configuration.copy?.map, clientsMax: clientsMax, users: protection.admitted(users),

@@ -78,11 +78,16 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     private func round(_ node: String, _ shard: String) -> UInt64 { replica(of: shard, on: node)?.promised.round ?? 0 }
 
     /// The shard's nodes, grouped by the genesis of their replicas. A restore or a recovery starts a new history under the same name.
+    /// Where the geneses agree, all nodes are grouped by the map's identity, since a former cluster's node may share no shard with others.
     package func histories(of shard: String) -> [[String]] {
-        let known: [(node: String, genesis: String)] = nodes.compactMap { node in
-            replica(of: shard, on: node.name)?.genesis.map { (node.name, $0) }
-        }
-        return Dictionary(grouping: known, by: \.genesis).values.map { $0.map(\.node) }.sorted { $0[0] < $1[0] }
+        let byGenesis = nodeNames { replica(of: shard, on: $0.name)?.genesis }
+        let byIdentity = nodeNames { $0.status?.map?.identity }
+        return byGenesis.count < 2 && byIdentity.count > 1 ? byIdentity : byGenesis
+    }
+
+    private func nodeNames(groupedBy key: (Answer) -> String?) -> [[String]] {
+        let known = nodes.compactMap { node in key(node).map { (name: node.name, key: $0) } }
+        return Dictionary(grouping: known, by: \.key).values.map { $0.map(\.name) }.sorted { $0[0] < $1[0] }
     }
 
     package func answers(_ node: String) -> Bool { nodes.contains { $0.name == node && $0.status != nil } }

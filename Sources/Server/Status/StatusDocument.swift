@@ -51,6 +51,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var replica: Shard?
         /// True from a `decree recover` until the next `decree apply`. Nil otherwise.
         package var isRecovered: Bool?
+        /// Tells clusters of the same name apart. Nil until the node has read it from the map, and before release 0.8.0.
+        package var identity: String?
 
         package init(epoch: Int = 0, change: String? = nil, difference: String? = nil, isRecovered: Bool? = nil) {
             (self.epoch, self.change, self.difference, self.isRecovered) = (epoch, change, difference, isRecovered)

@@ -6,6 +6,7 @@ package struct ClusterIdentity {
     package let name: String
     /// Each group's genesis, by group name. Two clusters may share a name, but never a genesis.
     private var geneses: [String: String]
+    private var mapIdentity: String?
 
     package init(_ node: StatusDocument) { self.init(node.cluster, [node]) }
 
@@ -15,12 +16,19 @@ package struct ClusterIdentity {
         let groups = nodes.flatMap(\.shards) + nodes.compactMap { $0.map?.replica }
         self.name = name
         geneses = Dictionary(groups.compactMap { group in group.genesis.map { (group.name, $0) } }) { $1 }
+        mapIdentity = nodes.lazy.compactMap { $0.map?.identity }.first
     }
 
-    package func fits(_ other: ClusterIdentity) -> Bool { name == other.name && geneses.allSatisfy { other.geneses[$0] ?? $1 == $1 } }
+    package func fits(_ other: ClusterIdentity) -> Bool {
+        name == other.name && geneses.allSatisfy { other.geneses[$0] ?? $1 == $1 }
+            && (mapIdentity == nil || other.mapIdentity == nil || mapIdentity == other.mapIdentity)
+    }
 
     /// Adds the groups that have started since this identity was taken.
-    mutating func learn(from other: ClusterIdentity) { geneses.merge(other.geneses) { own, _ in own } }
+    mutating func learn(from other: ClusterIdentity) {
+        geneses.merge(other.geneses) { own, _ in own }
+        mapIdentity = mapIdentity ?? other.mapIdentity
+    }
 
     /// Throws unless the connection leads to a node of this cluster.
     package func check(_ client: NodeClient, seconds: Int) throws(QueryError) {

@@ -1,4 +1,5 @@
 import DecreeClusterFile
+import DecreeNodeDirectory
 import DecreePaxos
 import DecreeSharding
 import DecreeStatus
@@ -6,23 +7,25 @@ import DecreeStatus
 /// A random number that tells this cluster from others of the same name, also at a node without a replica of the map or of the identifying
 /// shard (docs/internals/bootstrap.md, "The map's identity"). The map records it, and each node keeps a copy for its hellos.
 struct MapIdentity: Sendable {
-    private let path: String
-    /// 0 if the node had no copy when it started.
-    let stored: UInt64
+    private let directory: String
+    /// The node's copy when it started.
+    private let copy: MapIdentityCopy?
     /// Whether the node had run with a map before this start.
     private let hadMap: Bool
 
     init(in directory: String, hadMap: Bool) {
-        path = "\(directory)/\(ClusterDescription.mapName)/identity"
+        self.directory = directory
         self.hadMap = hadMap
-        stored = Self.read(path)
+        copy = MapIdentityCopy.read(directory)
     }
 
-    /// The file has the number twice, since a changed digit would make every peer refuse this node. A damaged file counts as missing,
-    /// and is written again from the map.
-    private static func read(_ path: String) -> UInt64 {
-        let words = (try? FileText.read(path))?.split(whereSeparator: \.isWhitespace) ?? []
-        return words.count == 2 && words[0] == words[1] ? UInt64(words[0], radix: 16) ?? 0 : 0
+    /// 0 if the node had no identity when it started.
+    var stored: UInt64 { copy?.number ?? 0 }
+
+    /// Marks a restored directory at its first start. Later, its ledgers no longer show that the restore is recent.
+    static func markIfRestored(_ directory: String, ledgers: [LedgerState]?) throws(ExitFailure) {
+        let isRestored = ledgers?.contains { $0.origin != .empty && $0.membership.stage == .bootstrapping } == true
+        if isRestored, MapIdentityCopy.read(directory) == nil { try MapIdentityCopy.awaitsNew.write(directory) }
     }
 
     /// Takes the identity from the map, and proposes one if the map has none. Returns false if it is too early for that.
@@ -33,7 +36,7 @@ struct MapIdentity: Sendable {
             recorded = try await table.claimIdentity(hexadecimal(proposal))
         }
         guard let recorded, let identity = UInt64(recorded, radix: 16) else { return false }
-        if Self.read(path) != identity { try OutputFile.write("\(recorded) \(recorded)\n", to: path) }
+        if MapIdentityCopy.read(directory) != .known(identity) { try MapIdentityCopy.known(identity).write(directory) }
         await runtime.use(mapIdentity: identity)
         return true
     }
@@ -41,6 +44,7 @@ struct MapIdentity: Sendable {
     /// A map that has been founded again has to get the former identity, or the nodes that remember it would be refused. So a new node
     /// invents one only after it has heard from all peers.
     private func proposal(among peers: [NodeID], heard: [NodeID: UInt64]) -> UInt64? {
+        guard copy != .awaitsNew else { return UInt64.random(in: 1 ... .max) }
         if let known = ([stored] + peers.compactMap { heard[$0] }).first(where: { $0 != 0 }) { return known }
         return hadMap || peers.allSatisfy { heard[$0] != nil } ? UInt64.random(in: 1 ... .max) : nil
     }

@@ -42,6 +42,8 @@ final class StatusSource: NodeDescriber {
     }
 
     var map = StatusDocument.Map()
+    /// 0 while the node does not know it.
+    var mapIdentity: UInt64 = 0
     private let parts: NodeParts
     private let shards: NodeShards
     private let startedAt = WallClock.microseconds()
@@ -128,6 +130,7 @@ final class StatusSource: NodeDescriber {
             StatusComposer.Group(
                 report: states[shard.id]?.report, remoteLeader: states[shard.id]?.remoteLeader, fileBytes: sizes[shard.name]?.totalBytes)
         }
+        document.map?.identity = mapIdentity == 0 ? nil : hexadecimal(mapIdentity)
         for (index, shard) in cluster.shards.enumerated() where document.shards[index].hasReplica {
             guard let files = parts.storage.replica(ofShard: shards.groups.ordinal(shard.id)) else { continue }
             document.shards[index].stall = files.ledger.currentWriteStall?.blockerDescription ?? files.table.writerStall?.blockerDescription

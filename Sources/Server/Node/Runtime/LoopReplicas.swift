@@ -177,7 +177,9 @@ extension LoopReplicas: HostPort {
     }
 
     private func publishIdentity(of server: ShardServer) {
-        if server.settings.shard.id == identifyingShard { shards.identifyCluster(by: server.genesisChecksum) }
+        let id = server.settings.shard.id
+        if id == identifyingShard { shards.identifyCluster(by: server.genesisChecksum) }
+        if id == ClusterDescription.mapID { shards.identifyMap(by: server.genesisChecksum) }
     }
 
     func log(_ text: String, about shard: ShardDescription) { NodeLog.of(shard.name, parts.log).notice("\(text)") }

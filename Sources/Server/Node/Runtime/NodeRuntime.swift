@@ -43,7 +43,6 @@ final class NodeRuntime {
         let gaps = isFirst ? UnreachableShardProbe(node: node.id, shards: shards) : nil
         shards.gaps = gaps
         sentinel = gaps.map { SentinelWatch(node: node.id, shards: shards, gaps: $0, log: log) }
-        transport?.mapIdentity = parts.mapIdentity.stored
         shards.transport = transport
         shards.roleStatus = roleStatus
         replicas = LoopReplicas(parts, shards: shards)
@@ -75,6 +74,7 @@ final class NodeRuntime {
         self.node = node
         self.gateway = gateway
         self.shards = shards
+        use(mapIdentity: parts.mapIdentity.stored)
     }
 
     private static func makeTransport(_ parts: NodeParts, _ shards: NodeShards) -> PeerTransport {
@@ -134,7 +134,10 @@ final class NodeRuntime {
 
     var mapIdentitiesOfPeers: [NodeID: UInt64] { shards.transport?.mapIdentitiesOfPeers ?? [:] }
 
-    func use(mapIdentity: UInt64) { shards.transport?.mapIdentity = mapIdentity }
+    func use(mapIdentity: UInt64) {
+        shards.transport?.mapIdentity = mapIdentity
+        describer.mapIdentity = mapIdentity
+    }
 
     var newestMapEpochOfPeers: Int { Int(clamping: shards.transport?.newestMapEpochOfPeers ?? 0) }
 

@@ -116,6 +116,8 @@ final class NodeShards: LoopMember {
 
     func identifyCluster(by checksum: UInt64) { on(LoopPlacement.first) { $0.transport?.clusterIdentity = checksum } }
 
+    func identifyMap(by checksum: UInt64) { on(LoopPlacement.first) { $0.transport?.mapGenesis = checksum } }
+
     func rolesChanged() { on(LoopPlacement.first) { $0.roleStatus?.changed() } }
 
     /// Hands over the leadership of the shards on all loops.

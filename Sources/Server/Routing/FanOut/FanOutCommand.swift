@@ -4,8 +4,7 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// A read of keys of several shards, split into one read for each shard. It also merges their replies into one. Each part is atomic
-/// within its shard, but the whole command is not.
+/// A command for keys of several shards, split into one command for each shard. It also merges their replies into one.
 struct FanOutCommand {
     struct ShardPart {
         let shardOrdinal: Int
@@ -23,10 +22,12 @@ struct FanOutCommand {
     /// Returns nil if the command has to be atomic as a whole, and so can't be split. `ordinals` has the index of each key's shard.
     init?(_ command: Command, keys: [[UInt8]], ordinals: [Int]) {
         invariant(keys.count == ordinals.count, "every key has a shard")
-        let operation = command.operation as? any SplitsByShard & ReadOperation
+        let operation = command.operation as? any SplitsByShard
         guard operation != nil || command == .query(.modifiedSlots(keys: keys)) else { return nil }
         func make(_ keys: [Key]) -> Command {
-            .query(operation.map { .read(type(of: $0).init(keys: keys)) } ?? .modifiedSlots(keys: keys))
+            guard let part = operation.map({ type(of: $0).init(keys: keys) }) else { return .query(.modifiedSlots(keys: keys)) }
+            return (part as? any WriteOperation).map { .mutation(.write($0)) } ?? (part as? any ReadOperation).map { .query(.read($0)) }
+                ?? command
         }
         replyForm = operation.map { type(of: $0).answersPerKey ? .valuePerKey : .sumOfCounts } ?? .versionPerKey
         keyCount = keys.count
@@ -36,7 +37,7 @@ struct FanOutCommand {
         }
     }
 
-    /// Sends each part to its shard, and merges the replies. Each part's `shardOrdinal` is an index into `shards`.
+    /// Sends the parts of a read to their shards, without a transaction, and merges the replies. Each part's `shardOrdinal` is an index into `shards`.
     func execute(at shards: [any CommandExecutor], isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         gatherReplies(shardParts.count) { index, done in
             shards[shardParts[index].shardOrdinal].execute(shardParts[index].command, isLocal: isLocal, completion: done)

@@ -32,6 +32,11 @@ struct StoppedNodes {
         if let path = paths.first(where: ReplicaPaths.hasUnfinishedRecovery) {
             throw ExitFailure.configuration("\(path) is in the middle of a recovery: start its node once, which finishes that")
         }
+        let identities = paths.compactMap { path in MapIdentityCopy.read(path)?.number.map { (path: path, number: $0) } }
+        if let other = identities.first(where: { $0.number != identities[0].number }) {
+            throw ExitFailure.configuration(
+                "\(identities[0].path) and \(other.path) are of two clusters: leave out those from before a restore or a new beginning")
+        }
         let mapGroups: [[Configuration.Member]] = paths.compactMap {
             try? StoredReplica(directory: "\($0)/\(ReplicaPaths.mapFolder)").bootstrapMembersIfJoined
         }

@@ -1,0 +1,28 @@
+package import DecreeClusterFile
+import DecreeSharding
+
+/// A node's copy of the map's identity (docs/internals/bootstrap.md, "The map's identity").
+package enum MapIdentityCopy: Hashable, Sendable {
+    case known(UInt64)
+    /// The directory was restored. Its cluster is a new one, and must not take the identity of a former node that still runs.
+    case awaitsNew
+
+    private static let awaitsNewText: String = "new"
+
+    private static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/identity" }
+
+    /// The file has the number twice, since a changed digit would make every peer refuse this node. A damaged file counts as missing.
+    package static func read(_ directory: String) -> MapIdentityCopy? {
+        let words = (try? FileText.read(path(directory)))?.split(whereSeparator: \.isWhitespace) ?? []
+        guard words.count == 2, words[0] == words[1] else { return nil }
+        return words[0] == awaitsNewText ? .awaitsNew : UInt64(words[0], radix: 16).map(Self.known)
+    }
+
+    package var number: UInt64? { if case .known(let number) = self { number } else { nil } }
+
+    /// The caller holds the directory's lock.
+    package func write(_ directory: String) throws(ExitFailure) {
+        let word = number.map { String($0, radix: 16) } ?? Self.awaitsNewText
+        try OutputFile.write("\(word) \(word)\n", to: Self.path(directory))
+    }
+}
