@@ -19,7 +19,7 @@ final class NodeProcess {
     private(set) var shards: [ShardProcess] = []
     /// Those of `shards` that have a replica here. Only whole nodes lack some.
     var replicas: [ShardProcess] { shards.filter { $0.openServer != nil } }
-    private(set) lazy var front: SimulatedGateway = SimulatedGateway(self)
+    private(set) lazy var front = SimulatedGateway(self)
     /// Nil unless the run is one of whole nodes.
     private(set) var host: SimulatedHost?
     private var environment: StorageEnvironment?
