@@ -239,7 +239,7 @@ extension ClusterTests {
             }
             let place = cluster.data(of: lost[1])
             _ = try restore(place, endsWith: 0)
-            cluster.expect(try restore(place + ".lost", endsWith: 78).contains("two histories"), "they are mixed")
+            cluster.expect(try restore(place + ".lost", endsWith: 78).contains("two clusters"), "they are mixed")
             try FileManager.default.removeItem(atPath: place)
             try FileManager.default.moveItem(atPath: place + ".lost", toPath: place)
             try cluster.start(lost[1])

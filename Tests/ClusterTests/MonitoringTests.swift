@@ -27,7 +27,10 @@ extension ClusterTests {
 
         @Test(.timeLimit(.minutes(3))) func everyNodeReportsLeadersAndDownNodes() async throws {
             try await withCluster { cluster in
-                try cluster.startServing()
+                // A write that waits for the bootstrap could leave a finding about slow commands.
+                try cluster.startAll()
+                for node in cluster.nodes { Self.expectReadiness(200, of: node, cluster, "after the start") }
+                cluster.waitUntilServing()
                 for node in cluster.nodes {
                     let isRight = Deadline(30).wait {
                         let picture = Picture.of(node)

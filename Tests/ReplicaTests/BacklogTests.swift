@@ -13,7 +13,8 @@ import Testing
         var session = SessionID.none
         var replies: [ServiceReply] = []
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
-            if case .propose(let sent, _, _, _) = message { session = sent }
+            // Requests to cancel have a session of their own.
+            if case .propose(let sent, _, _, _) = message, session == .none { session = sent }
         }
         func answer(_ sequence: UInt64, _ outcome: Outcome) {
             clients.received(.outcome(session: session, sequence: sequence, outcome), from: leader)
@@ -66,7 +67,8 @@ import Testing
         }
         clients.raiseFeatureLevel(to: .floor)
         clients.updateLeader(leader, isNotMember: false)
-        for number: UInt64 in [2, 3, 2] { clients.execute(.mutation(set("k", "1")), of: ConnectionID(rawValue: number)) { _ in } }
+        let transaction = Mutation.transaction(Transaction(conditions: [], commands: [.mutation(set("k", "1"))]))
+        for number: UInt64 in [2, 3, 2] { clients.execute(.mutation(transaction), of: ConnectionID(rawValue: number)) { _ in } }
         let session = try #require(sent.first).session
         clients.received(.outcome(session: session, sequence: 1, .done), from: leader)
         clients.received(.outcome(session: session, sequence: 2, .failed(.takesLong)), from: leader)

@@ -59,10 +59,7 @@ package final class RunningNode: Sendable {
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
         storage.describe(cluster, to: log)
         for problem in SecretFiles.protectAll(in: directory, socket: node.socket) { log.warning("\(problem)") }
-        do throws(ExitFailure) {
-            try DirectoryClaim.createID(in: directory, ifNewBy: storage.openedLedgers)
-            try MapIdentity.markIfRestored(directory, ledgers: storage.openedLedgers)
-        } catch { log.warning("\(error)") }
+        do { try DirectoryClaim.createID(in: directory, ifNewBy: storage.openedLedgers) } catch { log.warning("\(error)") }
         do throws(ExitFailure) {
             try protections.record(files: usersInFiles)
             try protections.record(cluster.encryption)

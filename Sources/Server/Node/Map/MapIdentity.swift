@@ -22,12 +22,6 @@ struct MapIdentity: Sendable {
     /// 0 if the node had no identity when it started.
     var stored: UInt64 { copy?.number ?? 0 }
 
-    /// Marks a restored directory at its first start. Later, its ledgers no longer show that the restore is recent.
-    static func markIfRestored(_ directory: String, ledgers: [LedgerState]?) throws(ExitFailure) {
-        let isRestored = ledgers?.contains { $0.origin != .empty && $0.membership.stage == .bootstrapping } == true
-        if isRestored, MapIdentityCopy.read(directory) == nil { try MapIdentityCopy.awaitsNew.write(directory) }
-    }
-
     /// Takes the identity from the map, and proposes one if the map has none. Returns false if it is too early for that.
     func agree(among peers: [NodeID], _ runtime: NodeRuntimeHandle) async throws(ExitFailure) -> Bool {
         let table = MapTable(runtime)

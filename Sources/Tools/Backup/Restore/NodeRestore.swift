@@ -81,6 +81,8 @@ package struct NodeRestore {
                     loss = try source.write(to: scratch, for: cluster, report: reportingSource)
                 }
                 try restore(plain ?? scratch, report)
+                try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
+                try MapIdentityCopy.awaitsNew.write(directory)
                 try restoreUsers(try SavedUsers(backup: plain ?? scratch), report)
             }
             if let savedText { try writeClusterFile(savedText) }
@@ -117,9 +119,7 @@ package struct NodeRestore {
     /// Writes the node's copy of the users. The node starts with that copy, and writes it into the new cluster's map.
     private func restoreUsers(_ users: SavedUsers?, _ report: (String) -> Void) throws {
         if let users, !users.names.isEmpty {
-            let folder = "\(directory)/\(ClusterDescription.mapName)"
-            try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(folder)
-            try users.write(in: folder)
+            try users.write(in: "\(directory)/\(ClusterDescription.mapName)")
             report("the changes of ACL SETUSER and DELUSER are restored, and override the files for \(NameList.text(users.names))")
         } else if users == nil {
             report(

@@ -35,7 +35,7 @@ struct StoppedNodes {
         let identities = paths.compactMap { path in MapIdentityCopy.read(path)?.number.map { (path: path, number: $0) } }
         if let other = identities.first(where: { $0.number != identities[0].number }) {
             throw ExitFailure.configuration(
-                "\(identities[0].path) and \(other.path) are of two clusters: leave out those from before a restore or a new beginning")
+                "\(identities[0].path) and \(other.path) are of two clusters: leave out those from before a restore or a recovery")
         }
         let mapGroups: [[Configuration.Member]] = paths.compactMap {
             try? StoredReplica(directory: "\($0)/\(ReplicaPaths.mapFolder)").bootstrapMembersIfJoined
