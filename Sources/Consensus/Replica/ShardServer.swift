@@ -374,7 +374,7 @@ package final class ShardServer: CommandExecutor {
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard !replica.isClosed else { return completion(.failed(.replicaRemoved)) }
         publishFeatureLevel()
-        if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader, replica.status.level >= .floor {
+        if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader {
             replica.reads.startLocal(query, waitsForLocks: !query.isOfClient) { [weak self] reply in
                 // If the keys are locked, send the read to the leader, since a retry here might always find them locked again. The leader
                 // puts the read into the log, where it queues for the locks like a write.
