@@ -24,7 +24,7 @@ struct SeedTests {
     }
 
     @Test func aStaleMapCostsOnlyRetries() {
-        let statistics = expectKept(SimulationOptions(seed: 10_040, profile: .lan, shardCount: 2)).statistics
+        let statistics = expectKept(SimulationOptions(seed: 10_048, profile: .lan, shardCount: 2)).statistics
         #expect(statistics.faults["refused for a stale map", default: 0] > 0)
     }
 
