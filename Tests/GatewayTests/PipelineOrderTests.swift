@@ -164,6 +164,13 @@ import Testing
         #expect(sent.last == "tried")
     }
 
+    /// The first read uses up the witness's allowance of reads in the log.
+    @Test func readingTransactionOutsideTheLogWaitsForEarlierWrites() throws {
+        client.service.isWitness = true
+        try client.send(lines("SET a 1;GET a;SET a 2;MULTI;GET a;EXEC"))
+        #expect(sent == ["write", "1 logged", "write"])
+    }
+
     @Test func witnessSendsPipelinedReadThroughLog() throws {
         client.service.isWitness = true
         try client.send(lines("SET a 1;GET a"))
