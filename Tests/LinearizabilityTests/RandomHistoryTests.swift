@@ -25,12 +25,12 @@ struct RandomHistoryTests {
         #expect(verdict.isNotLinearizable, "seed \(seed): \(verdict)")
     }
 
-    @Test("of a few calls are judged as by trying every order", arguments: UInt64(1)...8)
-    func tiny(seed: UInt64) {
+    @Test("of a few calls are judged as by trying every order", arguments: UInt64(1)...8, [false, true])
+    func tiny(seed: UInt64, onlyGetsAndSets: Bool) {
         var generator = SplitMix64(seed: seed)
         var counts = [true: 0, false: 0]
         for round in 0..<500 {
-            let calls = arbitraryHistory(&generator)
+            let calls = arbitraryHistory(kindCount: onlyGetsAndSets ? 4 : 10, &generator)
             let expected = isLinearizableByBruteForce(calls)
             counts[expected, default: 0] += 1
             let verdict = Checker(KeyModel()).check(calls)
@@ -42,7 +42,7 @@ struct RandomHistoryTests {
     }
 
     /// Random calls with random answers, which may or may not be linearizable.
-    private func arbitraryHistory(_ generator: inout SplitMix64) -> [Call] {
+    private func arbitraryHistory(kindCount: Int, _ generator: inout SplitMix64) -> [Call] {
         let values = ["1", "2", "3"]
         return (0..<Int.random(in: 2...7, using: &generator)).map { process in
             let invoked = UInt64.random(in: 0..<20, using: &generator)
@@ -52,7 +52,7 @@ struct RandomHistoryTests {
             let isApplied = Bool.random(using: &generator)
             let number = Int64.random(in: 1...4, using: &generator)
             let (input, output): (KeyCommand, KeyResult) =
-                switch Int.random(in: 0..<10, using: &generator) {
+                switch Int.random(in: 0..<kindCount, using: &generator) {
                 case 0...1: (.get, .value(isApplied ? value : nil))
                 case 2...3: (.set(value), .done)
                 case 4: (.setIfAbsent(value), .applied(isApplied))
@@ -94,6 +94,13 @@ struct LargeHistoryTests {
             clients: clients, calls: calls, unknownsPerMille: 20, generator: SplitMix64(seed: UInt64(clients)))
         let verdict = Checker(KeyModel()).check(register.history())
         #expect(verdict.isLinearizable, "\(verdict)")
+    }
+
+    @Test func unreadConcurrentWritesDoNotExhaustStepLimit() {
+        let writes = (0..<60).map { call($0, 0, 100 + UInt64($0), .set("\($0)"), .done) }
+        let reads = [call(100, 200, 201, .get, .value("0")), call(100, 202, 203, .get, .value("1"))]
+        #expect(Checker(KeyModel(), stepsMax: 100_000).check(writes + reads.prefix(1)).isLinearizable)
+        #expect(Checker(KeyModel(), stepsMax: 100_000).check(writes + reads).isNotLinearizable)
     }
 
     @Test func unobservedUnknownWritesDoNotExhaustStepLimit() {

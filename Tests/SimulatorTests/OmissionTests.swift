@@ -29,7 +29,7 @@ struct OmissionTests {
     }
 
     @Test func omittingAllCommandsLeavesOnlyFinalLivenessRequests() {
-        var options = SimulationOptions(seed: 9, profile: .lan, nodeCount: 3, shardCount: 1)
+        var options = SimulationOptions(seed: 19, profile: .lan, nodeCount: 3, shardCount: 1)
         let all = simulate(options).statistics
         options.omissions.commands = SimulationOmissions.commandNames
         options.omissions.onlyStrikes = []

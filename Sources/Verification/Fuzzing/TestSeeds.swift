@@ -2,7 +2,6 @@ import Glibc
 
 /// The seeds of random tests. They are fixed, so that `make test` gives the same verdict each time. `make soak` passes fresh ones.
 package enum TestSeeds {
-    /// The simulator draws some features only for high seeds.
     package static let first: UInt64 = number("DECREE_SEED") ?? 2_000_000
 
     /// Consecutive seeds. `DECREE_SEEDS` overrides their count.

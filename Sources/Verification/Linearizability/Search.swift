@@ -16,6 +16,8 @@
 /// - **Twins**: unknown calls with equal inputs are interchangeable, so the earliest is spent first.
 /// - **Pointless unknowns**: an unknown call right before a blind write leaves no trace, and the search tries the same order without it
 ///   anyway. So it never keeps an unknown write of a value that no call observed.
+/// - **Unread writes**: where calls only overwrite or read the state, a write whose value no call reads is placed right before the next
+///   other write. It leaves no trace there, and no read could have followed it elsewhere.
 struct Search<M: Model> {
     private let model: M
     private let timeline: Timeline<M>
@@ -25,6 +27,7 @@ struct Search<M: Model> {
     private let dependencies: Dependencies<M>
     private let growth: Growth<M>?
     private let onlyObserves: [Bool]
+    private let isUnreadWrite: [Bool]
     private var seen: [Key: [Spent]] = [:]
     private var trail: [Placed] = []
     private var stack: [Frame] = []
@@ -73,7 +76,18 @@ struct Search<M: Model> {
         dependencies = Dependencies(model, timeline, &states)
         growth = Growth(model, timeline)
         onlyObserves = operations.map { model.effect($0.input, $0.output) == .observes }
+        isUnreadWrite = Self.unreadWrites(model, operations)
         furthest = (0, -1, 0)
+    }
+
+    private static func unreadWrites(_ model: M, _ operations: [M.Call]) -> [Bool] {
+        let others = operations.filter { !model.isBlind($0.input) }
+        let read = others.compactMap { model.effect($0.input, $0.output) == .observes ? model.needed($0.input, $0.output) : nil }
+        let readStates = Set(read)
+        return operations.map { call in
+            guard read.count == others.count, case .leaves(let state) = model.effect(call.input, call.output) else { return false }
+            return !readStates.contains(state)
+        }
     }
 
     mutating func run() -> Verdict<M> {
@@ -133,7 +147,7 @@ struct Search<M: Model> {
     private mutating func place(_ operation: Int, after position: Position, _ frame: Int) {
         let call = timeline.operations[operation]
         if position.isUnnoticed && model.isBlind(call.input) { return }
-        guard var next = step(operation, call, position) else { return }
+        guard var next = step(operation, call, position, frame) else { return }
         next.placed.insert(timeline.places[operation])
         next.isUnnoticed = false
         if next.state != position.state && dependencies.isLost(position.state, timeline, next, frame) { return }
@@ -146,7 +160,7 @@ struct Search<M: Model> {
         let operation = timeline.unknowns[unknown]
         let call = timeline.operations[operation]
         if position.isUnnoticed && model.isBlind(call.input) { return }
-        guard var next = step(operation, call, position), next.state != position.state else { return }
+        guard var next = step(operation, call, position, frame), next.state != position.state else { return }
         next.spent.insert(unknown)
         next.isUnnoticed = true
         if dependencies.isLost(position.state, timeline, next, frame) { return }
@@ -155,11 +169,19 @@ struct Search<M: Model> {
         keep(next, frame)
     }
 
-    private mutating func step(_ operation: Int, _ call: M.Call, _ position: Position) -> Position? {
+    private mutating func step(_ operation: Int, _ call: M.Call, _ position: Position, _ frame: Int) -> Position? {
         guard let state = model.step(states[position.state], call.input, call.output) else { return nil }
         var next = position
+        if model.isBlind(call.input) {
+            let moment = timeline.returns[frame]
+            for other in moment.open + [moment.operation] where isUnreadWrite[other] && other != operation {
+                guard !next.placed.contains(timeline.places[other]) else { continue }
+                next.placed.insert(timeline.places[other])
+                next.trail = append(other, after: next.trail)
+            }
+        }
         next.state = states.number(of: state)
-        next.trail = append(operation, after: position.trail)
+        next.trail = append(operation, after: next.trail)
         return next
     }
 
