@@ -52,9 +52,9 @@ extension Simulation {
     }
 
     /// While a node still runs the last release, no entry may raise the feature level beyond it, because that node could not apply what
-    /// follows. A whole node without a replica applies nothing of the shard.
+    /// follows. A node that is no member applies nothing of the shard.
     func levelProblem(_ entries: [SlottedEntry], shard ordinal: Int) -> String? {
-        guard let old = nodes.first(where: { !$0.isUpgraded && (!options.isWholeNode || isMember($0, shard: ordinal)) }) else { return nil }
+        guard let old = nodes.first(where: { !$0.isUpgraded && isMember($0, shard: ordinal) }) else { return nil }
         for row in entries {
             if case .settings(let settings) = row.entry.content, settings.level > old.supportedLevel {
                 return
