@@ -65,7 +65,7 @@ import Testing
         shard.clients.learnLeaderFromStatus(nil)
         shard.server.execute(.query(.count), isLocal: false) { replies.append($0) }
         #expect(shard.clients.unansweredQueryCount == 1)
-        #expect(replies == [.failed(.replicaRemoved)], "only the local read fails")
+        #expect(replies == Array(repeating: .failed(.replicaRemoved), count: 2))
     }
 
     @Test func commandTimesOutWithoutALeader() throws {
