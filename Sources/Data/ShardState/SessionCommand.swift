@@ -27,7 +27,7 @@ package struct SessionCommand: Hashable, Sendable {
     /// The feature level whose rules apply. From level 4 on, the leader sets it on commands that have both limits, and from level 7 on also
     /// on `FLUSHDB`.
     package let rules: EntryRules
-    /// Whether opening this session may close another one when the shard is at its session limit. From feature level 7 on, the leader sets
+    /// Whether opening a session may close another one when the shard is at its session limit. From feature level 7 on, the leader sets
     /// it on each `openSession`.
     package private(set) var mayCloseAnotherSession = false
 
