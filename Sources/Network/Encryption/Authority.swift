@@ -70,8 +70,15 @@ package struct Authority: Sendable {
         switch await verifier.validate(leaf: leaf, intermediates: CertificateStore(chain.dropFirst())) {
         case .validCertificate: return .success(leaf.nodeNames)
         case .couldNotValidate(let failures):
-            let reason = failures.first.map { "is refused: \(Self.text(of: $0.policyFailureReason))" }
-            return .failure(EncryptionProblem(cause(in: chain, otherwise: reason ?? "is not from this cluster's authority")))
+            let reason =
+                if failures.isEmpty {
+                    "is not from this cluster's authority"
+                } else if !TLSExtensionsPolicy.allowsTLS(leaf) {
+                    "is refused: \(TLSExtensionsPolicy.wrongUsage)"
+                } else {
+                    "is refused: an issuer lacks CA:TRUE, or its path length or name constraints forbid it; openssl verify says which"
+                }
+            return .failure(EncryptionProblem(cause(in: chain, otherwise: reason)))
         }
     }
 
@@ -85,12 +92,6 @@ package struct Authority: Sendable {
             return (trusted.isEmpty ? shown : trusted).max { $0.notValidAfter < $1.notValidAfter }
         }
         return Array(path.dropFirst().prefix(chain.count))
-    }
-
-    /// A readable text for a policy failure. The library's own policy prints whole certificates as Swift values.
-    private static func text(of reason: PolicyFailureReason) -> String {
-        guard "\(reason)".contains("RFC5280Policy") || "\(reason)".contains("(") else { return "\(reason)" }
-        return "an issuer lacks CA:TRUE, or its path length or name constraints forbid it; openssl verify says which"
     }
 
     /// Finds out why a chain was refused, since the verifier does not say which rule was broken.
@@ -117,14 +118,18 @@ package struct Authority: Sendable {
 
 /// A policy that accepts a critical subject alternative name, and a critical extended key usage if that allows TLS.
 private struct TLSExtensionsPolicy: VerifierPolicy {
+    static let wrongUsage: String = "its extended key usage has neither serverAuth nor clientAuth"
+
     let verifyingCriticalExtensions: [ASN1ObjectIdentifier] = [.X509ExtensionID.subjectAlternativeName, .X509ExtensionID.extendedKeyUsage]
 
     func chainMeetsPolicyRequirements(chain: UnverifiedCertificateChain) -> PolicyEvaluationResult {
-        guard chain.leaf.extensions[oid: .X509ExtensionID.extendedKeyUsage]?.critical == true,
-            let uses = try? chain.leaf.extensions.extendedKeyUsage,
-            !uses.contains(where: { $0 == .serverAuth || $0 == .clientAuth || $0 == .any })
-        else { return .meetsPolicy }
-        return .failsToMeetPolicy(reason: "its extended key usage has neither serverAuth nor clientAuth")
+        Self.allowsTLS(chain.leaf) ? .meetsPolicy : .failsToMeetPolicy(reason: Self.wrongUsage)
+    }
+
+    static func allowsTLS(_ leaf: Certificate) -> Bool {
+        guard leaf.extensions[oid: .X509ExtensionID.extendedKeyUsage]?.critical == true, let uses = try? leaf.extensions.extendedKeyUsage
+        else { return true }
+        return uses.contains { $0 == .serverAuth || $0 == .clientAuth || $0 == .any }
     }
 }
 

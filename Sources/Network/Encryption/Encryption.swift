@@ -107,10 +107,4 @@ package final class Encryption: Sendable {
             }
         }
     }
-
-    /// Whether the error is a TLS alert from the other side.
-    package static func isAlert(_ error: any Error) -> Bool { "\(error)".contains("_ALERT_") }
-
-    /// Whether the error means that the other side refused this node's certificate. NIOSSL exposes TLS alerts only in its error texts.
-    package static func isRefusal(_ error: any Error) -> Bool { "\(error)".contains("ALERT_CERTIFICATE_UNKNOWN") }
 }

@@ -283,12 +283,13 @@ extension PeerConnection: StreamDelegate {
 
     func streamClosed(_ stream: StreamHandler) {
         guard case .open(let current) = state, current === stream else { return }
-        if let error = stream.error, Encryption.isRefusal(error) {
+        let tlsFailure = stream.error.flatMap(TLSFailure.init)
+        if tlsFailure == .certificateRefused {
             counts.drop(.certificate, "\(peerName) refuses this node's certificate: its log says why")
         }
         // A peer without TLS disconnects. While the cluster migrates to TLS, attempts alternate between TLS and plain TCP. A peer that has
         // TLS, or is only silent, never gets plain TCP: otherwise a bad certificate would turn encryption off.
-        let hasTLS = exchange(&hasShownCertificate, with: false) || stream.error.map(Encryption.isAlert) ?? false
+        let hasTLS = exchange(&hasShownCertificate, with: false) || tlsFailure?.isAlert == true
         if hasTLS {
             abortedHandshakesLeft = Self.abortedHandshakesMax
         } else if !isPlain, silence <= limits.streamSilenceMax {

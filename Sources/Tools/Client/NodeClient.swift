@@ -207,32 +207,37 @@ package final class NodeClient: Sendable {
     }
 
     fileprivate static func reason(_ error: any Error) -> String {
+        if let failure = TLSFailure(error) { return reason(for: failure) }
         switch error {
         case let error as NIOConnectionError:
             if let first = error.connectionErrors.first { return reason(first.error) }
             return "there is no such host"
         case let error as IOError: return String(cString: strerror(error.errnoCode))
         case ChannelError.connectTimeout: return "no answer in time"
-        // The library identifies TLS alerts only in its error texts.
-        case _ where "\(error)".contains("CERTIFICATE_REQUIRED"):
-            return "the node requires a client certificate: name a certificate with --certificate; decree certificates --client makes one"
-        case _ where ["ALERT_UNKNOWN_CA", "ALERT_CERTIFICATE_", "ALERT_DECRYPT_ERROR"].contains(where: { "\(error)".contains($0) }):
-            return "the node refuses this client's certificate: it has expired, or is not from the cluster's authority"
-        case _ where "\(error)".contains("CERTIFICATE_VERIFY_FAILED"):
-            return
-                "no encrypted connection: the node's certificate has expired, or is not from this authority; decree check there says which"
         case let error as NIOSSLExtraError where error == .failedToValidateHostname:
             return "no encrypted connection: the node's certificate is not for this address; use one of its names, or issue it for this one"
         case is NIOSSLExtraError: return "no encrypted connection: TLS can't use this host name"
         case NIOSSLError.uncleanShutdown, is NIOSSLCloseTimedOutError, is ChannelError: return "it has closed the connection"
-        case _ where "\(error)".contains("WRONG_VERSION_NUMBER"):
-            return "no encrypted connection: it answers without TLS; check the port, or leave --tls out"
-        case is NIOSSLError, is BoringSSLError:
-            let code = "\(error)".firstMatch(of: /OPENSSL_internal:(\w+)/)?.1
-            let cause = code?.lowercased().replacing("_", with: " ") ?? "it has closed the connection"
-            return "no encrypted connection (\(cause)): does the node use TLS 1.2 or 1.3 at this port?"
+        case is NIOSSLError, is BoringSSLError: return handshakeAdvice("it has closed the connection")
         default: return "\(error)"
         }
+    }
+
+    private static func reason(for failure: TLSFailure) -> String {
+        switch failure {
+        case .alert("CERTIFICATE_REQUIRED"):
+            "the node requires a client certificate: name a certificate with --certificate; decree certificates --client makes one"
+        case .alert("UNKNOWN_CA"), .alert("CERTIFICATE_EXPIRED"), .alert("DECRYPT_ERROR"), .certificateRefused:
+            "the node refuses this client's certificate: it has expired, or is not from the cluster's authority"
+        case .untrustedCertificate:
+            "no encrypted connection: the node's certificate has expired, or is not from this authority; decree check there says which"
+        case .plainText: "no encrypted connection: it answers without TLS; check the port, or leave --tls out"
+        case .alert(let name), .other(let name): handshakeAdvice(name.lowercased().replacing("_", with: " "))
+        }
+    }
+
+    private static func handshakeAdvice(_ cause: String) -> String {
+        "no encrypted connection (\(cause)): does the node use TLS 1.2 or 1.3 at this port?"
     }
 }
 
