@@ -11,7 +11,7 @@ import Testing
     /// A shard that restarts from its stored records after every entry.
     private struct Shard {
         var workMax: UInt16?
-        var rules = EntryRules.third
+        var rules = EntryRules.unmarked
         var machine = StateMachine()
         var rows = MemoryRows()
         var outcomes: [UInt64: Outcome] = [:]
@@ -248,7 +248,7 @@ import Testing
         var random = SplitMix64(seed: seed)
         let (client, workMax) = (try TestClient(), [20, 60, 200][Int(seed % 3)] as UInt16)
         var (whole, stepped) = (Shard(workMax: nil), Shard(workMax: workMax))
-        whole.rules = seed <= 12 ? .third : seed.isMultiple(of: 2) ? .fourth : seed % 4 == 1 ? .fifth : .seventh
+        whole.rules = seed <= 12 ? .unmarked : seed.isMultiple(of: 2) ? .fourth : seed % 4 == 1 ? .fifth : .seventh
         stepped.rules = whole.rules
         var (slot, stepCount, lines): (UInt64, Int, [UInt64: String]) = (1, 0, [:])
         try whole.apply(.openSession(timeToLive: .max), slot: slot)

@@ -10,7 +10,7 @@ struct ShardTable {
     private var sequence: UInt64 = 0
     /// The log's time.
     var time: UInt64 = 0
-    var rules = EntryRules.third
+    var rules = EntryRules.unmarked
 
     init() { _ = try? send(.openSession(timeToLive: 10_000)) }
 

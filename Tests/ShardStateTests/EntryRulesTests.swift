@@ -37,7 +37,7 @@ import Testing
         SessionCommand.add(answerBytesMax: 77, workMax: 500, rules: rules, to: &proposal)
         let read = try SessionCommand(bytes: proposal)
         #expect(proposal.count - unlimited.count == (rules >= .seventh ? 3 : 2))
-        #expect(read.rules == (rules >= .seventh ? rules : .third))
+        #expect(read.rules == (rules >= .seventh ? rules : .unmarked))
         #expect(read.workMax == 500)
         #expect(read.bytes == proposal)
     }

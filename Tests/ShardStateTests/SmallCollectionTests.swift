@@ -19,7 +19,7 @@ import Testing
         let command = SessionCommand(
             session: Shard.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: time, answerBytesMax: 1 << 20,
             workMax: .max,
-            rules: isAtLeastLevel4 ? .fourth : .third)
+            rules: isAtLeastLevel4 ? .fourth : .unmarked)
         return try table.apply(bytes: command.bytes, slot: slot, stamp: 1_000)
     }
 

@@ -11,7 +11,7 @@ private struct Participant {
     private var sequence: UInt64 = 0
     var time: UInt64 = 1000
     var workMax: UInt16 = 10_000
-    var rules: EntryRules = .third
+    var rules: EntryRules = .unmarked
 
     init() throws { try apply(.openSession(timeToLive: 1000)) }
 

@@ -15,7 +15,7 @@ final class DrivenTable {
     /// The group's time.
     var time: UInt64 = 1_000_000
     var workMax: UInt16 = .max
-    var rules: EntryRules = .third
+    var rules: EntryRules = .unmarked
     private(set) var slot: UInt64 = 0
 
     init() throws {

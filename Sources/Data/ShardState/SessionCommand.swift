@@ -33,7 +33,7 @@ package struct SessionCommand: Hashable, Sendable {
 
     package init(
         session: SessionID, sequence: UInt64, answeredBelow: UInt64, previous: UInt64 = 0, isOrdered: Bool = false, mutation: Mutation,
-        time: UInt64 = 0, answerBytesMax: UInt32? = nil, workMax: UInt16? = nil, rules: EntryRules = .third
+        time: UInt64 = 0, answerBytesMax: UInt32? = nil, workMax: UInt16? = nil, rules: EntryRules = .unmarked
     ) {
         self.session = session
         self.sequence = sequence
@@ -151,7 +151,7 @@ extension SessionCommand: ByteForm {
         let hasWork = Self.takesSteps(kind: kind) && hasLimit == Self.hasAnswerLimit(kind: kind)
         let isMarked = (hasLimit || kind == Flush.oneDatabaseKind) && reader.remaining == Self.workByteCount + 1 + timeByteCount
         let workMax = isMarked || hasWork && reader.remaining == Self.workByteCount + timeByteCount ? try reader.read(UInt16.self) : nil
-        guard let rules = isMarked ? EntryRules(mark: try reader.read()) : .third,
+        guard let rules = isMarked ? EntryRules(mark: try reader.read()) : .unmarked,
             !isMarked || hasLimit || Self.isMarkedFlush(kind: kind, rules: rules)
         else {
             throw .malformed("the feature level of a command")

@@ -15,7 +15,7 @@ struct LongTransaction: Sendable {
     /// long it takes, and each replica applies it.
     var usesWholeDatabase: Bool { ReadWriteSet(.mutation(command.mutation)).usesWholeDatabase }
 
-    /// The transaction itself, under the rules of an earlier feature level. Replicas don't refuse it then, and each applies it whole.
+    /// The transaction itself, marked so that each replica applies it whole. Release 0.7.0 lacks that mark, and expects `.fifth` instead.
     var unrefusableEntry: [UInt8] {
         SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: command.answeredBelow, previous: command.previous,

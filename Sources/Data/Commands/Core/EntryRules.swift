@@ -3,8 +3,8 @@ package import DecreeRows
 /// The feature level whose rules a command follows. The command's entry records it, so that replicas of all releases get the same result
 /// (docs/internals/sizes.md). The raw values are part of the log format.
 package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
-    /// The default for an entry without a `mark` byte.
-    case third = 3
+    /// The entry has no `mark` byte. Either it is older than level 4, or its kind of command has no answer limit, such as `SET` or `DEL`.
+    case unmarked = 3
     /// Small collections keep their order, and scans return fuller pages.
     case fourth = 4
     /// Commands have an `AnswerBudget`, and ranges include names that continue after 0xFF bytes.
@@ -23,7 +23,7 @@ package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
     package init(level: UInt16) {
         self =
             switch level {
-            case ...3: .third
+            case ...3: .unmarked
             case 4: .fourth
             case 5, 6: .fifth
             case 7: .seventh
@@ -32,7 +32,7 @@ package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
     }
 
     package init?(mark: UInt8) {
-        guard mark > Self.third.rawValue else { return nil }
+        guard mark > Self.unmarked.rawValue else { return nil }
         self.init(rawValue: mark)
     }
 
@@ -41,7 +41,7 @@ package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
 
     package var hidesExpiredKeys: Bool { self >= .eighth || self == .unrefusable }
 
-    package var mark: UInt8? { self == .third ? nil : rawValue }
+    package var mark: UInt8? { self == .unmarked ? nil : rawValue }
 
     package static func < (left: EntryRules, right: EntryRules) -> Bool { left.rawValue < right.rawValue }
 }

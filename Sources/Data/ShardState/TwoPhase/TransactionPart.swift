@@ -37,7 +37,7 @@ package struct TransactionPart: Hashable, Sendable {
     package internal(set) var time: UInt64 = 0
     var answerBytesMax: UInt32 = 0
     /// As in the `SessionCommand` of the prepare.
-    var rules: EntryRules = .third
+    var rules: EntryRules = .unmarked
 }
 
 /// The byte form: the id, the state u8, the slot u64, the participants as in a commit, the read and write set, milliseconds u32, the
