@@ -1,14 +1,14 @@
 /// One step of a file's schema: a numbered SQL script of the top-level `migrations/` folder, embedded in the binary.
 /// Once released it is never edited; a change is a new script, added to its list here.
 package struct Migration: Hashable, Sendable {
-    /// From 1, without a gap, for each kind of file.
+    /// The migration's position in the list for its kind of file. Numbers start at 1, and have no gaps.
     package let number: Int
     package let name: String
     /// The first release that has this migration. An older release that opens the file names it in its error.
     package let release: String
     package let sql: [UInt8]
 
-    /// Both lists ascend by number.
+    /// The migrations of a ledger file. Like those of a table file below, they ascend by number.
     package static let ledger = [
         Migration(number: 1, name: "V0001_ledger", release: "0.1.0", sql: PackageResources.V0001_ledger_sql),
         Migration(number: 2, name: "V0002_ledger_checksums", release: "0.1.0", sql: PackageResources.V0002_ledger_checksums_sql),

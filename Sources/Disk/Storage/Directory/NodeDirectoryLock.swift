@@ -6,7 +6,7 @@ import Glibc
 /// The lock is on the directory itself, since a file can be deleted. The file `LOCK` has the process ID and is locked too: the manual's
 /// commands wait for that lock, and a network file system shares only the locks of files with other machines.
 package final class NodeDirectoryLock: Sendable {
-    /// Of the directory and of `LOCK`, as far as they exist.
+    /// The locked file descriptors of the directory and of its `LOCK` file. Either is left out if it could not be opened.
     private let descriptors: [Int32]
 
     /// The free disk space that a starting node needs for its small files, such as the cluster file. With less, it deletes `RESERVE`, the
@@ -50,7 +50,7 @@ package final class NodeDirectoryLock: Sendable {
         for descriptor in descriptors { close(descriptor) }
     }
 
-    /// The directory comes first, so that a refused process creates no `LOCK`.
+    /// Locks the directory and then its `LOCK` file, and returns their descriptors. In that order, a refused process creates no `LOCK`.
     private static func lock(_ directory: String, as mode: Int32, advice: String, openFile: () -> Int32) throws(StorageError) -> [Int32] {
         var descriptors: [Int32] = []
         func add(_ descriptor: Int32, _ path: String, isOptional: Bool) throws(StorageError) {
@@ -61,7 +61,7 @@ package final class NodeDirectoryLock: Sendable {
             descriptors.append(descriptor)
             guard flock(descriptor, mode | LOCK_NB) != 0 else { return }
             if errno == EWOULDBLOCK { throw StorageError(.inUse, "\(directory) is in use by \(owner(of: directory)): \(advice)") }
-            // Some network file systems lock no directories.
+            // A failure to lock the directory itself is tolerated, since some network file systems can't lock directories.
             if !isOptional { throw FileSystem.errnoError("lock", path) }
         }
         do throws(StorageError) {

@@ -28,8 +28,8 @@ package struct ReplicaDirectory: Hashable, Sendable {
         self.createsReplicaAsWitness = createsReplicaAsWitness
     }
 
-    /// Whether the directory has a table file or the ledger's mark while its ledger file is missing or empty. That proves that the ledger
-    /// was lost, since a replica syncs its ledger before it creates either.
+    /// Whether the ledger file is missing or empty although the directory has a table file or the ledger's `-end` file (`LedgerMark`). That
+    /// proves that the ledger was lost, since a replica syncs its ledger before it creates either.
     package static func hasLostLedger(_ directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: ledgerPath(directory)) ?? 0 == 0 else { return false }
         if try fileSystem.byteCount(of: markPath(ofLedger: ledgerPath(directory))) != nil { return true }

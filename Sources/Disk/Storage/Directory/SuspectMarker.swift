@@ -7,7 +7,7 @@ struct SuspectMarker {
     private static let reasonBytesMax = 400
 
     private let path: String
-    /// Nil for a ledger.
+    /// The path of the table's file of page checksums. Nil if the marker is for a ledger, which has no such file.
     private let pageChecksumsPath: String?
     private let fileSystem: any StorageFileSystem
 

@@ -48,8 +48,8 @@ struct TableFiles: Sendable {
         }
     }
 
-    /// Marks a table that is given up for a peer's snapshot as worth a repair. A table that differs from the peers' gets no such mark,
-    /// since its own hashes would prove it.
+    /// Creates a marker file that allows a later repair of this damaged table, in case no peer sends a snapshot to replace it. A table that
+    /// differs from the peers' must not be marked: a repair checks only the table's own hashes, and would accept it.
     func markRepairable(_ generation: UInt64) { try? fileSystem.write([], to: repairableMarkerPath(generation), at: 0) }
 
     func unmarkRepairable(_ generation: UInt64) throws(StorageError) { try fileSystem.delete(repairableMarkerPath(generation)) }

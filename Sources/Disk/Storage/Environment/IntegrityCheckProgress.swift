@@ -47,7 +47,7 @@ final class IntegrityCheckReporter: Sendable {
         state = Mutex(State(progress: IntegrityCheckProgress(tablePath: path, tableBytes: byteCount, step: step)))
     }
 
-    /// Begins the repair of a file, whose copy takes `spaceBytes`. Throws if the handler puts it off, or if the disk lacks the space.
+    /// Reports that a repair begins, whose copy needs `spaceBytes`. Throws if the progress handler aborts it, or the disk lacks the space.
     func beginRepair(needing spaceBytes: UInt64, beside copyPath: String, _ environment: StorageEnvironment) throws(StorageError) {
         try announce()
         let needed = spaceBytes + environment.limits.diskReserve.freeBytesToOpenDatabases

@@ -15,8 +15,8 @@ package struct StorageEnvironment: Sendable {
     package let limits: StorageLimits
     /// The cache memory that the node's tables share. If it is nil, each table is limited only by `limits.rowCacheBytesMax`.
     let cacheBudget: CacheBudget?
-    /// Lengthens the delay between batches of writes while many tables are busy. All tables of a node must share this instance, and those
-    /// of the next three properties.
+    /// Lengthens the delay between batches of writes while many tables are busy. Like the next three properties, it must be one instance
+    /// that all tables of a node share.
     package var batchWritePacer = BatchWritePacer()
     package var writeMemoryBudget = WriteMemoryBudget(memoryLimit: nil)
     package var keyExpiryStatistics = KeyExpiryStatistics()

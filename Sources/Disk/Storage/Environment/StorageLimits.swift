@@ -38,8 +38,8 @@ package struct StorageLimits: Hashable, Sendable {
     package var logReplayChunkEntriesMax = 16_384
     /// The maximum total size of the Paxos log. Beyond it, the ledger compacts even entries that a slow follower still needs.
     package var logBytesMax = 256 << 20
-    /// How many slots one step of log compaction covers. A commit compacts only if at least the lower bound of slots can go. If the step
-    /// also deletes their rows, it deletes at most the upper bound.
+    /// The range of slot counts for one step of log compaction. A commit compacts the log only if at least `lowerBound` slots can be
+    /// removed. A step that also deletes their rows deletes at most `upperBound` rows.
     package var slotsPerCompactionStep = 256...1024
     /// The number of slots in a log segment, the unit in which the ledger reuses row ids. An existing ledger keeps the number that it was
     /// created with.
@@ -64,8 +64,8 @@ package struct StorageLimits: Hashable, Sendable {
     /// the next command, so that an election does not reopen an idle table's closed file.
     package var flushesTableForNoOpEntries = true
 
-    /// A table writes its pending changes early if clients stop writing. This is how often it checks for that during its usual delay
-    /// between two batches. With 1, it notices only a pause that lasts the whole delay.
+    /// How often, during the delay between two batches, a table checks whether clients have stopped writing. If they have, it writes its
+    /// pending changes early. With 1, it notices only a pause that lasts the whole delay.
     package var writePauseChecksPerBatchDelay = 1
 
     /// With more replicas than this, idle tables are closed, since their open files would be most of the node's memory.

@@ -14,7 +14,7 @@ package final class CacheBudget: Sendable {
 }
 
 /// One table's share of the node's `CacheBudget`. Each table in use requests memory according to its file size, and the budget is divided
-/// in proportion to these requests. A periodic `rebalance` updates the share.
+/// in proportion to these requests. Periodic calls of `tryRenewShare` update the share.
 final class TableCacheShare: Sendable {
     private struct State {
         var requestedBytesPerCache = 0
@@ -25,13 +25,13 @@ final class TableCacheShare: Sendable {
 
     private let budget: CacheBudget
     private let state = Mutex(State())
-    /// Whether the table was read or written since the last `rebalance`.
+    /// Whether the table was read or written since the last call of `tryRenewShare`.
     private let wasUsedSinceRenewal = Atomic(false)
     private let isRenewalScheduled = Atomic(false)
 
     static let renewalInterval = TimeSpan.milliseconds(1000)
-    /// A table that was not accessed for this many calls of `rebalance` gives up its cache memory. A small table does so after one call,
-    /// since a node may have a thousand others that need the memory.
+    /// A table that was not accessed for this many calls of `tryRenewShare` gives up its cache memory. A small table does so after one
+    /// call, since a node may have a thousand others that need the memory.
     private static let renewalsWithoutUseMax = 120
 
     init(of budget: CacheBudget) { self.budget = budget }
@@ -39,7 +39,7 @@ final class TableCacheShare: Sendable {
     /// The size limit of each of the table's caches. An idle table that has given up its share of the budget still gets a small minimum.
     var bytesPerCache: Int { max(state.withLock { $0.grantedBytesPerCache }, budget.bytesPerCacheKind / 1024) }
 
-    /// Records that the table is in use. Returns true if the caller has to start the periodic calls of `rebalance`.
+    /// Records that the table is in use. Returns true if the caller has to start the periodic calls of `tryRenewShare`.
     func recordUseAndClaimRenewalTimer() -> Bool {
         // Write the flag only if it changes. A write for each read would move its cache line between the cores of all event loops.
         if !wasUsedSinceRenewal.load(ordering: .relaxed) { wasUsedSinceRenewal.store(true, ordering: .relaxed) }

@@ -26,22 +26,22 @@ extension FileSystem {
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o640)
         guard descriptor >= 0 else { throw Self.errnoError("make", path) }
         defer { close(descriptor) }
-        // Allocate the blocks with `posix_fallocate`, since a sparse file would reserve no disk space. It returns its error.
+        // Use `posix_fallocate`, since a sparse file would reserve no disk space. It returns its error code instead of setting `errno`.
         errno = posix_fallocate(descriptor, 0, off_t(byteCount))
         if errno == 0, ftruncate(descriptor, off_t(byteCount)) == 0 { return }
         defer { unlink(path) }
         throw Self.errnoError("make", path)
     }
 
-    /// SQLite maps the `-shm` into memory. On btrfs a write to it needs a new block, and raises SIGBUS if the disk has none. So this turns
-    /// copy-on-write off for that file. It does nothing on other file systems, or while another program uses the file.
+    /// Turns copy-on-write off for the database's `-shm` file on btrfs, unless another program uses the file. SQLite maps that file into
+    /// memory. With copy-on-write, each write to it needs a new block, and raises SIGBUS on a full disk.
     func prepareWALIndex(of database: String) {
         var status = stat()
         guard decree_is_on_btrfs(Self.parentDirectory(of: database)) != 0, stat(database, &status) == 0 else { return }
         let descriptor = open(database + "-shm", O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, status.st_mode & 0o777)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
-        // Each user of the file holds a shared lock on this byte. The first one empties the file, as happens here.
+        // Each SQLite connection holds a shared lock on byte 128. If there is none, truncate the file, as the first connection would.
         var lock = flock(l_type: Int16(F_WRLCK), l_whence: Int16(SEEK_SET), l_start: 128, l_len: 1, l_pid: 0)
         guard fcntl(descriptor, F_SETLK, &lock) == 0, ftruncate(descriptor, 0) == 0 else { return }
         _ = fchown(descriptor, status.st_uid, status.st_gid)

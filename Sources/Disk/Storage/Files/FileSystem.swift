@@ -9,7 +9,7 @@ struct FileSystem: StorageFileSystem {
         // Sync the parent even if the directory existed before. The process that made it may have ended before it synced the name.
         let parent = Self.parentDirectory(of: path)
         guard access(parent, R_OK) != 0 else { return try syncDirectory(parent) }
-        // A folder that can't be listed can't be synced by itself. If it can't be written either, somebody else has made the directory.
+        // An unreadable parent can't be opened for `fsync`, so sync everything. If it is not writable either, we did not create the entry.
         if access(parent, W_OK) == 0 { Glibc.sync() }
     }
 

@@ -10,8 +10,8 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     private let file: Mutex<File?>
     /// The function that opens the file again at its next use. It is nil unless the file was closed temporarily.
     private let reopener = Mutex<Reopener?>(nil)
-    /// How often an inline read may still retry when it finds `file` locked. Inline reads hold this mutex while they try, so they queue
-    /// here, and find `file` locked only if the store's own thread has it.
+    /// Limits how often a read on an event loop retries when it finds `file` locked. Such reads hold this mutex while they try, so they
+    /// queue here, and find `file` locked only if the store's own thread has it.
     private let lockRetryBudget = Mutex(LockRetryBudget())
     private let closingFlag = Atomic(false)
     /// Set by the first failed operation, after which no other one runs. To go on would be unsafe: a sync that succeeds after a failed one

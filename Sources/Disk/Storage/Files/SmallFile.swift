@@ -3,11 +3,11 @@ import Synchronization
 
 /// A file of less than a sector that is overwritten often, and never synced.
 package protocol SmallFile: Sendable {
-    /// Creates the file if there is none. After a failure it has its former bytes.
+    /// Overwrites the file with `bytes`, and creates it if needed. If that fails, the file keeps its former contents.
     func tryOverwrite(with bytes: UnsafeRawBufferPointer)
 }
 
-/// Keeps its descriptor, since opening the file would cost more than the write.
+/// A `SmallFile` that keeps its file descriptor open, since opening the file would cost more than the write.
 final class OpenSmallFile: SmallFile {
     private let path: String
     private let descriptor = Mutex<Int32>(-1)

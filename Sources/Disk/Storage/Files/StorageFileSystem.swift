@@ -38,21 +38,21 @@ package protocol StorageFileSystem: Sendable {
     /// Writes `bytes` at `offset`, and creates the file if there is none. They are durable after `sync` of the file and `syncDirectory` of
     /// its directory.
     func write(_ bytes: [UInt8], to path: String, at offset: UInt64) throws(StorageError)
-    /// Cuts a file to no bytes, and keeps its inode. That is durable on return. A missing file is no error.
+    /// Truncates a file to zero bytes, and keeps its inode. The change is durable on return. A missing file is not an error.
     func empty(_ path: String) throws(StorageError)
     func sync(_ path: String) throws(StorageError)
-    /// For a file that grows: has the disk begin with the last few MiB before `end`, and waits for those before them. It makes nothing
-    /// durable, but leaves little to the next `sync`. One long sync would hold up the syncs of all ledgers.
+    /// Starts the writeback of the last few MiB before `end` in a growing file, and waits for that of the few MiB before them. This makes
+    /// nothing durable, but keeps the next `sync` short. One long sync would delay the syncs of all ledgers.
     func writeBehind(_ path: String, upTo end: UInt64) throws(StorageError)
     /// Renames `path` to `other`, and replaces any file there. The new name is durable after `syncDirectory` of the directory of `other`.
     func rename(_ path: String, to other: String) throws(StorageError)
     /// Makes `path` a symbolic link to the database `target`, and likewise for its `-wal`. The links are not durable. If a non-empty
     /// regular file is at `path`, it is kept under another name.
     func symlinkDatabase(_ path: String, to target: String) throws(StorageError)
-    /// Gives a file the further name `link`, which must not exist. It is not durable, and a file system without hard links makes none.
+    /// Creates `link`, which must not exist, as a hard link to `path`. The link is not durable. Does nothing if hard links are unsupported.
     func tryLink(_ path: String, as link: String)
     func smallFile(_ path: String) -> any SmallFile
-    /// Deletes a file. A missing file is no error.
+    /// Deletes a file. A missing file is not an error.
     func delete(_ path: String) throws(StorageError)
     func syncDirectory(_ path: String) throws(StorageError)
 }

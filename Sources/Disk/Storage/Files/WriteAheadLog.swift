@@ -19,15 +19,15 @@ struct WriteAheadLog {
 
     /// All frames of the file, whether SQLite accepts them or not.
     private(set) var frames: [PageVersion] = []
-    /// By the index of a frame that commits, the number of pages that the database then has.
+    /// The database's size in pages after each commit, keyed by the index of the commit frame.
     private(set) var pageCountsOfCommits: [Int: Int] = [:]
     private(set) var committedFrameCount = 0
-    /// The number of frames up to the last one that was written since the log last started over.
+    /// The number of frames written since SQLite last restarted the WAL. Frames after them are leftovers from before that restart.
     private(set) var ownFrameCount = 0
-    /// The number of frames up to the last intact commit, even behind bad frames. Nil if a bad frame before it may be of any page, since
-    /// that page would then look intact and be outdated.
+    /// The number of frames up to the last intact commit, even if bad frames precede it. Nil if the page number of such a bad frame is
+    /// unknown, since an outdated version of that page would then look intact.
     private(set) var frameCountPastDamage: Int? = 0
-    /// By the index of a bad frame, the page that it is of if the damage is in its first bytes. Otherwise it is of the page that it names.
+    /// For each bad frame, by index: the page number recomputed from its checksum. It is right if only the stored number is damaged.
     private(set) var solvedPagesOfBadFrames: [Int: Int] = [:]
     private var hasFrameOfUnknownPage = false
     private var hasZeroHeader = false
@@ -40,7 +40,7 @@ struct WriteAheadLog {
     var committedFrames: [PageVersion] { Array(frames.prefix(committedFrameCount)) }
 
     private var unparsedBytes: [UInt8] = []
-    /// These change whenever the log starts over.
+    /// The two salt values of the WAL's header, which each frame repeats. They change whenever SQLite restarts the WAL.
     private(set) var salts: ArraySlice<UInt8>?
     private var hasBigEndianChecksums = false
     /// The values that may seed the next frame's checksum, since each checksum continues from the previous frame's. Normally that is the
@@ -48,7 +48,7 @@ struct WriteAheadLog {
     private var checksumSeedCandidates: [FrameChecksum] = []
     private var wasPreviousFrameCommit = true
 
-    /// This is small enough that the allocator reuses one chunk's memory for the next.
+    /// How much of the file is read at a time. It is small enough that the allocator reuses one chunk's memory for the next.
     private static let chunkBytes: Int = 1 << 16
     static let headerBytes = 32
     static let frameHeaderBytes = 24
@@ -57,7 +57,6 @@ struct WriteAheadLog {
     /// The offset of a frame in the file. Frames count from 0 here.
     static func offset(ofFrame index: Int) -> Int { headerBytes + index * frameBytes }
 
-    /// An empty log.
     init() {}
 
     /// Reads the whole file. A missing one is an empty log, and an unreadable sector is damage.
@@ -112,7 +111,7 @@ struct WriteAheadLog {
         // If the header was bad, take the salts from the first frame in which they are not zero. A zeroed sector that has destroyed the
         // header also covers the first frame's salts.
         if salts == nil, found.contains(where: { $0 != 0 }) { salts = found }
-        // One of the salts is random, so those of a former log never differ in only one bit.
+        // Tolerate one flipped bit in the salts. One salt is random, so a frame from before the WAL's restart differs in more bits.
         let wrongBitCount = salts.map { zip($0, found).reduce(0) { $0 + ($1.0 ^ $1.1).nonzeroBitCount } }
         let isOfThisLog = wrongBitCount ?? .max <= 1
         let computed = checksumSeedCandidates.map { link in
@@ -137,8 +136,8 @@ struct WriteAheadLog {
         wasPreviousFrameCommit = isCommit
     }
 
-    /// The salts lie between the page's number and the page, so one stretch of damage that spares them has changed only one of the two. If
-    /// the page is intact, the checksum can be solved for the number. That needs the intact checksum of the frame before.
+    /// Works out which page a bad frame may belong to. If its salts are intact, the damage is either before them, in the page number, or
+    /// after them. In the first case the number can be recomputed from the checksum, provided that the previous frame is intact.
     private mutating func recordBadFrame(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum, hasOwnSalts: Bool) {
         if hasOwnSalts, frames.count == 1, firstBadFrame == 0 { return hasFrameOfUnknownPage = !isIntactBehindBadHeader(frame, stored) }
         guard hasOwnSalts, let seed = checksumSeedCandidates.first, checksumSeedCandidates.count == 1 else {
@@ -149,8 +148,8 @@ struct WriteAheadLog {
         solvedPagesOfBadFrames[frames.count - 1] = Int(page)
     }
 
-    /// The first frame continues the checksum of the header, which has a magic number, a version, the page size, a count and the salts.
-    /// Only the count is unknown, so half of the checksum remains to check the frame.
+    /// Checks the first frame although the WAL header, which seeds its checksum, is damaged. All header fields but the checkpoint count are
+    /// constant or repeated in the frame, so half of the checksum can still be verified.
     private func isIntactBehindBadHeader(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum) -> Bool {
         var seed = FrameChecksum()
         seed.add([0x37, 0x7F, 0x06, hasBigEndianChecksums ? 0x83 : 0x82, 0, 0x2D, 0xE2, 0x18], isBigEndian: hasBigEndianChecksums)
@@ -182,7 +181,7 @@ private struct FrameChecksum: Equatable {
         }
     }
 
-    /// The number that eight bytes have to begin with, so that adding them and `bytes` to `seed` gives this checksum.
+    /// Runs the checksum backwards: returns the first word of the eight bytes that, followed by `bytes`, lead from `seed` to this checksum.
     func firstNumber(before bytes: ArraySlice<UInt8>, seed: FrameChecksum, isBigEndian: Bool) -> UInt32 {
         func word(_ number: UInt32) -> UInt32 { isBigEndian ? number : number.byteSwapped }
         var (first, second) = (firstWord, secondWord)

@@ -36,10 +36,10 @@ struct LedgerFile: ~Copyable {
         var lastRestoredStamp = Stamp.zero
     }
 
-    /// What the ledger's files are known to hold before they are opened.
+    /// Whether the ledger is created or exists already, with what is known about it before it is opened.
     enum Start {
         case new(InitialState)
-        /// The values are those of `LedgerPosition.lastSlot` and `LedgerMark.chosenUpToInFile`.
+        /// An existing ledger: the highest slot in its log, and the `chosenUpTo` that its main file is known to have without the `-wal`.
         case existing(lastSlot: Slot, chosenUpToInFile: Slot)
     }
 
@@ -228,10 +228,10 @@ struct LedgerFile: ~Copyable {
     /// restarting it.
     var isWALOvergrown: Bool { connection.framesInLog > 2 * DatabaseKind.ledger.walFramesPerCheckpoint }
 
-    /// On a full disk, a checkpoint is due at this many frames, so that the write-ahead log starts over within the space that it has.
+    /// On a full disk, a checkpoint is due at this many frames, so that SQLite restarts the write-ahead log before its file has to grow.
     private static let walFramesMaxOnFullDisk = 128
 
-    /// Runs a checkpoint if one is due, or if `isWanted`. A full disk is no error here: nothing is lost, and a later call tries again.
+    /// Runs a checkpoint if one is due or forced. A full disk is not an error here: nothing is lost, and a later call tries again.
     mutating func checkpointIfDue(force isWanted: Bool = false) throws(StorageError) {
         let isCrowded = !compaction.diskHasFreeSpace && connection.framesInLog >= Self.walFramesMaxOnFullDisk
         do throws(StorageError) {

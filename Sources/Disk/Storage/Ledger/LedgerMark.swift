@@ -3,23 +3,23 @@ import DecreePaxos
 import DecreeSQLite
 import Synchronization
 
-/// A small file beside a ledger that says how far the ledger has come (docs/internals/ledger.md, "The mark"). It shows a `-wal` that is
-/// deleted, cut or older, which SQLite takes for a complete one.
+/// The small file `ledger.sqlite-end`, which records the ledger's latest position (docs/internals/ledger.md, "The mark"). It reveals that
+/// the ledger's `-wal` was deleted, truncated or replaced by an older one, which SQLite would not notice.
 ///
-/// It is written after each sync of the ledger, and is never synced itself. So it may lag after a power cut, and is never ahead.
+/// The file is written after each sync of the ledger, and is never synced itself. So it may lag after a power cut, but is never ahead.
 struct LedgerMark: Hashable, Sendable {
-    /// The first schema version of a ledger that always has a mark.
+    /// From this schema version on, every ledger has an `-end` file.
     static let firstLedgerVersion: Int = 16
     private static let wordCount: Int = 10
 
     let incarnation: Incarnation
     var position: LedgerPosition
-    /// The ledger's file has at least this `chosenUpTo` without its `-wal`, since a checkpoint has put it there.
+    /// A lower bound for `chosenUpTo` in the ledger's main file, without its `-wal`: the value at the last complete checkpoint.
     var chosenUpToInFile: Slot
-    /// Whether the replica has committed nothing more during that boot.
+    /// Whether the ledger stopped committing after this was written, so that `position` is exact for the boot that it names.
     var isFinal: Bool = false
 
-    /// Nil if the file is missing or damaged.
+    /// Reads the ledger's `-end` file. Returns nil if that file is missing or damaged.
     static func read(ofLedger ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> LedgerMark? {
         guard try fileSystem.byteCount(of: ReplicaDirectory.markPath(ofLedger: ledgerPath)) != nil else { return nil }
         let bytes = try fileSystem.readPastBadSectors(ReplicaDirectory.markPath(ofLedger: ledgerPath), at: 0, count: 8 * wordCount)
@@ -36,13 +36,13 @@ struct LedgerMark: Hashable, Sendable {
         return isIntact ? mark : nil
     }
 
-    /// The slot behind which the ledger has surely accepted nothing, if it has not started since. A repair then knows that the unreadable
-    /// rows beyond it were no acceptances.
+    /// Returns the highest slot that the replica can have accepted, or nil unless this marker is the last one of the boot in `identity`. A
+    /// repair uses it to rule out that unreadable rows held accepted entries beyond that slot.
     func knownEnd(of identity: ReplicaIdentity) -> Slot? {
         isFinal && incarnation == identity.incarnation && position.bootCount == identity.boot.count ? position.lastSlot : nil
     }
 
-    /// The bytes are on the stack, since each commit writes them.
+    /// Passes the encoded mark, with its checksum, to `body`. The buffer is on the stack, since this runs for each commit.
     fileprivate func withBytes(_ body: (UnsafeRawBufferPointer) -> Void) {
         withUnsafeTemporaryAllocation(of: UInt64.self, capacity: Self.wordCount) { words in
             words.initialize(repeating: 0)
@@ -61,11 +61,11 @@ struct LedgerMark: Hashable, Sendable {
     }
 }
 
-/// Keeps the mark of an open ledger up to date. A write that fails only leaves the mark behind, as a power cut does.
+/// Keeps the `-end` file (`LedgerMark`) of an open ledger up to date. A failed write only makes the file lag, as a power cut does.
 final class LedgerMarkWriter: Sendable {
     private struct State {
         var mark: LedgerMark
-        /// Nil once the mark is final.
+        /// The `-end` file. Nil after `finish`, so that nothing more is written to it.
         var file: (any SmallFile)?
     }
 
@@ -76,17 +76,17 @@ final class LedgerMarkWriter: Sendable {
         update { _ in }
     }
 
-    /// The commit has to be durable.
+    /// Records the ledger's position after a commit, which must already be durable.
     func recordCommit(_ acceptor: AcceptorRow, newestSlot: Slot) {
         update {
             $0.position = LedgerPosition(bootCount: $0.position.bootCount, acceptor, newestSlot: max(newestSlot, $0.position.lastSlot))
         }
     }
 
-    /// The ledger's file has to have all commits, durably.
+    /// Records that a checkpoint has durably copied all commits into the ledger's main file.
     func recordCheckpoint() { update { $0.chosenUpToInFile = $0.position.chosenUpTo } }
 
-    /// The ledger must commit nothing afterwards.
+    /// Records that the current position is the last of this boot, and closes the file. The ledger must commit nothing afterwards.
     func finish() {
         update { $0.isFinal = true }
         state.withLock { $0.file = nil }

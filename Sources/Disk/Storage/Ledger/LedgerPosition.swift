@@ -1,6 +1,6 @@
 import DecreePaxos
 
-/// How far a ledger has come. No part of it ever moves back, so a ledger that is behind one of its earlier positions has lost commits.
+/// The counters of a ledger's progress. None ever decreases, so a ledger that is behind an earlier position has lost commits.
 struct LedgerPosition: Hashable, Sendable {
     var bootCount: UInt64
     var promise: Ballot
@@ -9,7 +9,7 @@ struct LedgerPosition: Hashable, Sendable {
     var lastSlot: Slot
     var tableGeneration: UInt64
 
-    /// Says in which way this position is behind `other`, and is nil if it is not. The text goes on with the place of `other`.
+    /// Describes how this position lags behind `other`, or returns nil if it does not. The caller appends where `other` was found.
     func shortfall(comparedTo other: LedgerPosition) -> String? {
         if lastSlot < other.lastSlot { return "its log ends at slot \(lastSlot), and at slot \(other.lastSlot)" }
         if chosenUpTo < other.chosenUpTo { return "its log is chosen up to slot \(chosenUpTo), and up to slot \(other.chosenUpTo)" }
@@ -21,7 +21,7 @@ struct LedgerPosition: Hashable, Sendable {
 }
 
 extension LedgerPosition {
-    /// `newestSlot` is the highest slot that is known to have a row.
+    /// Takes the position from the acceptor's state. `newestSlot` is the highest slot that is known to have a row in the log.
     init(bootCount: UInt64, _ acceptor: AcceptorRow, newestSlot: Slot) {
         self.init(
             bootCount: bootCount, promise: acceptor.promise, chosenUpTo: acceptor.chosenUpTo,

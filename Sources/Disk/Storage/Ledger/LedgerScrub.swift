@@ -1,14 +1,14 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// Reads all rows of the log in the background, a few at a time and over and over. Nothing else reads the rows that the log has dropped
-/// before it overwrites them, and by then their damage can't be told from a lost acceptance.
+/// Checks all rows of the log for damage in the background, a few at a time and in a loop. Nothing else reads the rows of compacted entries
+/// before they are overwritten, and by then damage to them can't be told from the loss of an accepted entry.
 struct LedgerScrub {
     private static let rowsPerStep: Int = 256
     private static let bytesPerStep: Int = 128 << 10
-    /// This is ten minutes for a busy ledger. An idle one takes its steps more rarely.
+    /// The pause between two passes, in calls of `step`. That is ten minutes for a busy ledger, and longer for an idle one.
     private static let stepsBetweenPasses: Int = 2400
-    /// Longer entries are skipped, since commits would wait for them.
+    /// Selects the next rows to check. It leaves out payloads above `bytesPerStep`, since reading them would delay commits.
     private static let selectSQL: String = """
         SELECT slot, ballot_round, ballot_node, stamp, kind, iif(length(payload) <= \(bytesPerStep), payload, NULL), checksum, place
         FROM log_rows WHERE place >= ?1 ORDER BY place LIMIT \(rowsPerStep)
@@ -17,7 +17,7 @@ struct LedgerScrub {
     private var nextPlace: Int64 = 0
     private var stepsToSkip: Int = 0
 
-    /// Throws if a page is damaged, or a row outside of the log's segments. Those who need a row of a segment check it themselves.
+    /// Checks the next rows. Throws if a page or a compacted row is damaged. Rows of live segments are checked by whoever reads them.
     mutating func step(_ connection: borrowing Connection, _ segmentMap: LogSegmentMap) throws(StorageError) {
         guard stepsToSkip == 0 else { return stepsToSkip -= 1 }
         let rows = try connection.prepare(Self.selectSQL)

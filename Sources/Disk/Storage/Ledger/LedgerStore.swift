@@ -80,11 +80,11 @@ package final class LedgerStore: LedgerPort, Sendable {
         self.file = GuardedFile(file) { [fileSystem] error in
             guard error.kind == .damaged else { return handlers.onFailure(error) }
             mark.finish()
-            // An opening reads little, and may not meet this damage by itself.
+            // Leave a marker file, since the next opening reads only a few pages and might not find this damage again.
             try? SuspectMarker(ofLedgerIn: directory, fileSystem).create(String(error.cause))
             handlers.onCompletion(.fileDamaged(String(error.cause)))
         }
-        // A disk that was full before a restart must not take writes meanwhile.
+        // Check the free space immediately, so that a disk that was full before a restart does not accept writes until the first timer.
         scheduleMaintenance(.zero)
     }
 
@@ -279,7 +279,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             if checksFiles {
                 try fileReplacementDetector.withLock { (watch) throws(StorageError) in try watch.checkNotReplaced(file.connection) }
             }
-            // A busy ledger needs no such check, since it soon starts its write-ahead log over.
+            // Check the WAL index (`-shm`) only while idle. A busy ledger soon restarts its write-ahead log, which renews the index.
             if checksFiles, isIdle { try file.connection.rebuildLogIndexIfDamaged() }
             var hasMore = false
             // If a lock, a reader or a full disk blocks this step, the next run retries it.

@@ -93,8 +93,7 @@ extension AcceptorRow {
 /// Compaction of the log (ADR 12). Compacting only advances `compactedUpTo`, as part of a commit that happens anyway. The old rows stay
 /// until new rows overwrite them. They are deleted, a few at a time, only if disk space is low or far too many of them remain.
 extension LedgerFile {
-    /// Returns the next step of log compaction, or nil if fewer than `atLeast` slots can be compacted. When space is low, one slot is
-    /// enough.
+    /// Returns the next step of log compaction, or nil if fewer than `slotCountMin` slots can be compacted. When space is low, one will do.
     borrowing func nextCompactionStepIfDue(slotCountMin atLeast: Int, alongside entries: [SlottedEntry] = []) throws(StorageError)
         -> CompactionStep?
     {

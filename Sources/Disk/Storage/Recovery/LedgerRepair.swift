@@ -1,11 +1,11 @@
 import DecreeSQLite
 
-/// Puts a proven copy (`LedgerSalvage`) in the place of a damaged ledger, while the replica is closed.
+/// Replaces a damaged ledger with its repaired and verified copy (`LedgerSalvage`), while the replica is closed.
 ///
-/// The damaged ledger's `-wal` must neither be laid over the copy, nor be emptied while that ledger still counts. So the copy first becomes
-/// durable under a name of its own. From then on it counts, and any opening finishes the exchange.
+/// The old `-wal` must never be applied to the copy, but must stay intact while the old ledger is still the valid one. So the copy is first
+/// made durable as `ledger.sqlite.repaired`. From then on it is the valid ledger, and any startup finishes the replacement.
 ///
-/// The exchange keeps the inodes. A shell that had one former file and one new one open would lose commits with its next checkpoint.
+/// The files are overwritten in place. A `sqlite3` shell with one old and one new inode open would lose commits at its next checkpoint.
 struct LedgerRepair {
     private let directory: String
     private let fileSystem: any StorageFileSystem
@@ -19,7 +19,7 @@ struct LedgerRepair {
     private var finishedPath: String { LedgerSource.repairedPath(ofLedger: ledgerPath) }
 
     func replaceLedger(by copy: ScratchCopy) throws(StorageError) {
-        // These bytes of the header turn WAL mode on. SQLite would need a lock for that, which any open shell withholds.
+        // Turn on WAL mode by writing the header bytes directly. SQLite would need an exclusive lock, which any open shell prevents.
         try fileSystem.write([2, 2], to: copy.path, at: 18)
         try fileSystem.sync(copy.path)
         try fileSystem.rename(copy.path, to: finishedPath)

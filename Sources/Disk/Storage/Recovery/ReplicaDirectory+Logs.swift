@@ -14,7 +14,7 @@ extension ReplicaDirectory {
         let logPath = ledgerPath + "-wal"
         if source.usesWALLink { try fileSystem.copy(source.walPath, to: logPath) }
         let exists = try fileSystem.rewriteInPlaceIfExists(logPath)
-        // Torn frames must never mix with new ones. They are erased in place, since a reader could keep a checkpoint from dropping them.
+        // Erase torn frames, which must never mix with new ones. A checkpoint won't do, since a reader could keep it from dropping them.
         for frame in (log.committedFrameCount..<log.ownFrameCount).reversed() {
             let zeros = [UInt8](repeating: 0, count: WriteAheadLog.frameHeaderBytes)
             try fileSystem.write(zeros, to: logPath, at: UInt64(WriteAheadLog.offset(ofFrame: frame)))
@@ -37,7 +37,7 @@ extension ReplicaDirectory {
                 do throws(StorageError) {
                     try fileSystem.sync(logPath)
                 } catch {
-                    // When another table replaces this one, its log is deleted with it. The sync then fails, and that is no error.
+                    // If another table has replaced this one, its write-ahead log is deleted. The sync then fails, which is harmless.
                     if try fileSystem.byteCount(of: logPath) != nil { throw error }
                 }
             } catch {

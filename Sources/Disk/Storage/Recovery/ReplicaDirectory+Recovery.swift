@@ -7,8 +7,8 @@ extension ReplicaDirectory {
     /// read every session.
     package static let slotsBetweenTableHashes: UInt64 = 1024
 
-    /// Reads the replica's files, and decides how it can start. If it can't, this throws, and leaves every byte. It blocks the calling
-    /// thread.
+    /// Reads the replica's files, and decides how to open or repair them. If the replica can't start, this throws and leaves its files
+    /// unchanged. It blocks the calling thread.
     package func decideStart(_ environment: StorageEnvironment) throws(StorageError) -> StartVerdict {
         try environment.fileSystem.makeDirectory(path)
         FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment).releaseReserveIfTooFullToOpen()
@@ -35,7 +35,7 @@ extension ReplicaDirectory {
             do throws(StorageError) {
                 return try openFiles(verdict, executors, handlers, nodeNames: nodeNames, environment, hashEvery: hashEvery, random: random)
             } catch {
-                // The opening reads pages that the verdict did not need.
+                // Opening reads ledger pages that `decideStart` did not. If one of them is damaged, decide again, now with a repair.
                 guard error.isLedgerPageDamage, case .open = verdict.ledger else { throw error }
                 return try carryOut(judge(environment).decide(ledgerDamage: error))
             }
@@ -44,7 +44,7 @@ extension ReplicaDirectory {
             if let verdict { return try carryOut(verdict) }
             return try carryOut(decideStart(environment))
         } catch {
-            // A quota does not show in the free space.
+            // If the disk was full unexpectedly, delete the reserve file and retry. A used-up quota does not show in the free space.
             let space = FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)
             guard error.kind == .full, !error.wasDetectedInAdvance, space.releaseReserve() else { throw error }
         }
@@ -55,7 +55,7 @@ extension ReplicaDirectory {
         StartJudge(directory: path, owner: owner, environment: environment, scratchDirectory: path, readsAllRows: false)
     }
 
-    /// A crash may have left the result of an earlier repair under a name that the ledger has not recorded. It takes the space of the next.
+    /// Deletes the table files that a crashed repair left unrecorded in the ledger, to free space. Returns whether there were any.
     private func tryDeleteUnadoptedTables(_ environment: StorageEnvironment) throws(StorageError) -> Bool {
         let source = try LedgerSource(path: Self.ledgerPath(path), environment.fileSystem)
         let files = TableFiles(path, environment.fileSystem)
@@ -66,7 +66,7 @@ extension ReplicaDirectory {
         return true
     }
 
-    /// Brings the ledger's files into the state that the verdict has seen, and opens them.
+    /// Repairs or restores the ledger's files as `verdict` prescribes, and opens the ledger.
     private func openLedger(
         _ verdict: StartVerdict, _ handlers: StorageHandlers, nodeNames: [NodeID: String], _ environment: StorageEnvironment,
         random: () -> UInt64
@@ -92,7 +92,7 @@ extension ReplicaDirectory {
             bootstrapStage: replacesLostReplica ? .notMember : .bootstrapping,
             tableGeneration: try TableFiles(path, fileSystem).nextGeneration(above: 0))
         let start: LedgerFile.Start? = verdict.contents.map { contents in
-            // Without frames, the file is known to be durable. A checkpoint may have written the others without a sync.
+            // Trust the main file only if the WAL has no frames. Otherwise use the `-end` file: a checkpoint may not have been synced.
             let inFile = source.wal.ownFrameCount == 0 ? contents.position.chosenUpTo : source.mark?.chosenUpToInFile ?? .none
             return .existing(lastSlot: contents.position.lastSlot, chosenUpToInFile: inFile)
         }
@@ -170,7 +170,6 @@ extension ReplicaDirectory {
 
     static func nonzeroBootNumber(_ random: UInt64) -> UInt32 { max(UInt32(truncatingIfNeeded: random), 1) }
 
-    /// The state that the Paxos core starts from.
     private func initialLedgerState(
         _ ledger: borrowing LedgerFile, _ table: TableState, appliedUpTo: Slot, leastSlot: Slot?
     ) throws(StorageError) -> LedgerState {

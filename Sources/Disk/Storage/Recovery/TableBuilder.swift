@@ -2,8 +2,8 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// Carries out a `TableVerdict`: it opens the table, or *rebuilds* it under a new generation. The new file name keeps the old table's
-/// write-ahead log, and any `sqlite3` shell that has the old table open, from affecting it.
+/// Opens a replica's table, or rebuilds it under a new file name, as a `TableVerdict` prescribes. The new name keeps the old table's
+/// write-ahead log, and any `sqlite3` shell that has the old table open, from affecting the new table.
 struct TableBuilder: Sendable {
     let judge: StartJudge
     let owner: ReplicaOwner
@@ -25,7 +25,7 @@ struct TableBuilder: Sendable {
         }
     }
 
-    /// The table has to be closed.
+    /// Decides anew how to get a usable table, after damage was found while opening it. The table must be closed.
     func decideAgain(_ ledger: borrowing LedgerFile, damage: String? = nil) throws(StorageError) -> TableVerdict {
         try tableJudge(ledger).decide(ledger.connection, damage: damage)
     }
@@ -75,7 +75,7 @@ struct TableBuilder: Sendable {
         return try openTable(ledger, checksums)
     }
 
-    /// Tries to repair the table that was given up for a peer's snapshot, which has not come. Only a lack of space leaves another try.
+    /// Tries to repair the damaged table that no peer's snapshot has replaced. A failed repair is retried later only if the disk was full.
     private func tryRepairOfFormerTable(_ ledger: borrowing LedgerFile) throws(StorageError) -> TableVerdict.Source? {
         guard let former = try tableFiles.repairableGeneration() else { return nil }
         // A crash may have left the result of an earlier repair, which takes the space of this one.
@@ -108,7 +108,7 @@ struct TableBuilder: Sendable {
         return table.checksums
     }
 
-    /// Turns a verified file into a durable table of the next generation. The ledger has yet to name it.
+    /// Turns a verified file into a durable table of the next generation. The caller still has to record that generation in the ledger.
     private func adopt(_ path: String, isUnverified: Bool, _ ledger: borrowing LedgerFile) throws(StorageError) -> (
         state: TableState, checksums: PageChecksums
     ) {

@@ -2,8 +2,8 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// Brings a replica's table up to date at a start. It opens the table that the verdict names and *rolls it forward*: it applies the chosen
-/// log entries that the file lacks (docs/internals/start.md).
+/// Brings a replica's table up to date at startup. It opens or rebuilds the table as a `TableVerdict` prescribes, and *rolls it forward*:
+/// it applies the chosen log entries that the file lacks (docs/internals/start.md).
 ///
 /// Unless there is damage, it reads only the end of the log and what SQLite reads to open a file, and never all rows.
 struct TableRecovery: Sendable {
@@ -22,8 +22,8 @@ struct TableRecovery: Sendable {
         let requiredPeerSnapshotSlotMin: Slot?
     }
 
-    /// Opens the table, and applies the chosen entries that it lacks, except for the last few. That reads pages which the verdict did not
-    /// need, so damage among them asks for a new verdict.
+    /// Opens the table, and applies the chosen entries that it lacks, except for the last few. This reads pages that were not checked for
+    /// `verdict`. If one of them is damaged, it decides anew how to get a usable table.
     mutating func recover(_ verdict: TableVerdict, _ ledger: inout LedgerFile) throws(StorageError) -> sending RecoveredTable {
         var verdict = verdict
         var (hasMetMismatch, hasMetDamage) = (false, false)
@@ -31,7 +31,7 @@ struct TableRecovery: Sendable {
             do throws(StorageError) { return try rollForward(verdict, &ledger) } catch {
                 guard let (path, checksums) = builder.lastOpenedTable.take() else { throw error }
                 if let mismatch = checksums.mismatch {
-                    // The fault may be in the file of checksums, so a check of all rows decides.
+                    // Either the page or its stored checksum may be wrong. Mark the table as suspect, so that all rows are checked.
                     guard !exchange(&hasMetMismatch, with: true) else { throw error }
                     try SuspectMarker(ofTable: path, environment.fileSystem).create(mismatch)
                     verdict = try builder.decideAgain(ledger)

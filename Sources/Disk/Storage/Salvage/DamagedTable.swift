@@ -67,7 +67,7 @@ package struct DamagedTable {
         estimatedAppliedSlot = found.flatMap { $0.isIntact ? $0.state.appliedUpTo : nil } ?? Slot(lastWrite)
     }
 
-    /// The state row, unless it is lost or damaged. This needs no other page.
+    /// Returns the table's state row, or nil if it is lost or damaged. It works even if all other pages are damaged.
     static func intactState(in pages: RawPages) throws(StorageError) -> TableState? {
         try findStateRow(in: pages).flatMap { $0.isIntact ? $0.state : nil }
     }

@@ -1,10 +1,10 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// Copies the live rows of a damaged ledger into a new one, without SQLite (docs/internals/salvage.md). Nothing is guessed: the copy counts
+/// Copies the live rows of a damaged ledger into a new one, parsing the pages without SQLite (docs/internals/salvage.md). The copy is used
 /// only if it provably has the promise, the members and every entry that is not known to be chosen. It may lack chosen entries.
 struct LedgerSalvage {
-    /// The SQL tables beside the log that no start writes anew.
+    /// The ledger's SQL tables that must be copied completely: all except the log and those that each startup rewrites.
     private static let headerTables: [String] = [
         "identity", "acceptor", "genesis", "configurations", "replicated_settings", "log_places", "log_segments", "starts", "peer_starts",
         "older_copy",
@@ -12,11 +12,11 @@ struct LedgerSalvage {
 
     private var scan: OrderedTreeScan
     private let mark: LedgerMark?
-    /// The header may be lost or wrong. Without this claim, the rows' checksums have to prove that they are of this release.
+    /// Whether the file header, which may be damaged, names a newer schema version. If not, only the rows' checksums prove the version.
     private let claimsNewerVersion: Bool
     private var rootPagesByTable: [String: Int] = [:]
 
-    /// Writes the copy of the ledger at `path` to the new file `copyPath`, without a sync. Returns its header if it is proven, and otherwise nil.
+    /// Copies the ledger at `path` to the new file `copyPath`, without a sync. Returns the copy's header, or nil if vital rows may be lost.
     static func copyIfProven(_ pages: RawPages, of path: String, mark: LedgerMark?, to copyPath: String, _ environment: StorageEnvironment)
         throws(StorageError) -> LedgerHeader?
     {
@@ -33,7 +33,7 @@ struct LedgerSalvage {
         let transaction = try connection.begin()
         let header: LedgerHeader?
         do throws(StorageError) { header = try salvage.copyAllRows(connection) } catch {
-            // Damaged rows can make any statement fail.
+            // Treat an SQL error as a failed salvage, since damaged rows can make any statement fail.
             guard error.kind == .damaged || error.kind == .other else { throw error }
             return nil
         }
@@ -58,7 +58,7 @@ struct LedgerSalvage {
         return isWhole && count == DatabaseKind.ledger.migrations.count
     }
 
-    /// A ledger that was not upgraded has the root pages of a new one. That helps if its schema is lost, or has one wrong number.
+    /// Finds each SQL table's root page. If the stored schema is lost or has one deviating number, it uses those of a new ledger.
     private mutating func findRootPages(_ connection: borrowing Connection) throws(StorageError) {
         var found: [String: Int] = [:]
         try scan.walk(from: 1) { if let row = $0, row.text(0) == "table" { found[row.text(1)] = Int(row.integer(3)) } }
@@ -68,7 +68,7 @@ struct LedgerSalvage {
         rootPagesByTable = usual.count { found[$0] ?? $1 != $1 } <= 1 ? Dictionary(uniqueKeysWithValues: usual) : found
     }
 
-    /// Returns false if any row of the table may be missing.
+    /// Copies all rows of one SQL table into the new ledger. Returns false if any row may be missing.
     private mutating func copyWhole(_ table: String, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard let root = rootPagesByTable[table] else { return false }
         let parameters = try connection.rows("PRAGMA table_info(\(table))") { _ in "?" }
@@ -83,7 +83,7 @@ struct LedgerSalvage {
         return isWhole
     }
 
-    /// Returns false if an entry may be missing that is not known to be chosen.
+    /// Copies the intact rows of the log that are not compacted. Returns false if an entry may be missing that is not known to be chosen.
     private mutating func copyLog(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard let root = rootPagesByTable["log_rows"] else { return false }
         let insert = try connection.prepare(LogRow.upsertSQL)
@@ -98,13 +98,13 @@ struct LedgerSalvage {
             }
             coverage.addRow(of: entry?.slot, at: place)
         }
-        // Of two rows for one slot, one is outdated.
+        // Fail if two rows had the same slot: one of them is outdated, and there is no telling which.
         guard try connection.integer("SELECT count(*) FROM log_rows") == rowCount else { return false }
         return coverage.hasAllOpenSlots
     }
 }
 
-/// Follows the rows of a damaged log in the order of their ids, and finds out which slots the unreadable ones may have had.
+/// Takes the rows of a damaged log in the order of their ids, and works out which slots the unreadable rows may have held.
 private struct LogCoverage {
     private let header: LedgerHeader
     private let knownEnd: Slot?
@@ -113,7 +113,7 @@ private struct LogCoverage {
     private var isInOrder = true
     private var unknownPlaces: [Range<Int64>] = []
     private var lastSlot: Slot
-    /// The readable rows above the chosen slots, up to `knownEnd`.
+    /// The number of intact rows for slots that are not known to be chosen, up to `knownEnd`.
     private var openRowCount: Int = 0
 
     init(_ header: LedgerHeader, knownEnd: Slot?) {
@@ -128,11 +128,11 @@ private struct LogCoverage {
 
     mutating func addUnreadableRows() { followsUnreadableRows = true }
 
-    /// `slot` is nil if the row does not match its checksum.
+    /// Records the row with the id `place`. `slot` is the slot of its entry, or nil if the row does not match its checksum.
     mutating func addRow(of slot: Slot?, at place: Int64) {
         let size = header.segmentMap.slotsPerSegment
         if let slot, let knownEnd, slot > header.acceptor.chosenUpTo, slot <= knownEnd, isLive(slot, at: place) { openRowCount += 1 }
-        // No checksum covers a row's id, so it counts only if it fits the row's slot, or the row before.
+        // No checksum covers a row's id, so trust it only if it matches the row's slot or directly follows the previous id.
         guard let slot,
             isLive(slot, at: place) || slot <= header.acceptor.compactedUpTo && Int64(clamping: slot.rawValue) % size == place % size
         else {
@@ -146,8 +146,8 @@ private struct LogCoverage {
         lastSlot = max(lastSlot, slot)
     }
 
-    /// A replica may have accepted any slot above the chosen ones, with gaps between them, unless it has noted where its log ends. Only
-    /// the log of a group's single member has no gaps, so it ends at the first slot that surely has no row.
+    /// Whether no unreadable row can have held an entry that is not known to be chosen. Unless `knownEnd` is set, any later slot may have
+    /// been accepted. Only the log of a single-member group has no gaps, and so ends at the first slot that surely has no row.
     var hasAllOpenSlots: Bool {
         if let knownEnd, header.acceptor.chosenUpTo.advanced(by: openRowCount) >= knownEnd { return true }
         guard isInOrder else { return false }

@@ -2,7 +2,7 @@ import DecreeSQLite
 
 /// Walks one SQL table's b-tree in a damaged file, in the order of its row ids, and says where rows may be missing.
 struct OrderedTreeScan {
-    /// Gets nil in the place of a page or a record that can't be read.
+    /// Receives each record in order, and nil wherever a page or a record can't be read.
     typealias Visitor = (RawRecord?) throws(StorageError) -> Void
 
     private let pages: RawPages
@@ -26,7 +26,7 @@ struct OrderedTreeScan {
         }
     }
 
-    /// A damaged pointer may lead to a free page, which has former rows.
+    /// Returns the page, or nil if it is malformed, already visited or free. A damaged pointer may lead to a free page with deleted rows.
     private mutating func intactPage(_ number: Int) throws(StorageError) -> BTreePage? {
         guard pages.contains(number), !visitedPages.contains(number), try freePages.status(of: number) != .free else { return nil }
         visitedPages.insert(number)

@@ -6,7 +6,7 @@ struct RawFile {
     private let path: String
     private let fileSystem: any StorageFileSystem
 
-    /// Nil if the file does not exist.
+    /// Records the file's size. Returns nil if the file does not exist.
     init?(_ path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         guard let byteCount = try fileSystem.byteCount(of: path) else { return nil }
         self.byteCount = Int(byteCount)

@@ -7,7 +7,7 @@ struct RawPages: Sendable {
 
     /// The size of the database, as its last commit says. The files may lack some of these pages.
     private(set) var pageCount: Int
-    /// Is told of each page that is read, and may end the work.
+    /// Counts the bytes of each page that is read, and can abort the reading.
     var progress: IntegrityCheckReporter?
     private let fileSystem: any StorageFileSystem
     private let file: RawFile?
@@ -33,11 +33,11 @@ struct RawPages: Sendable {
         ([1..<filePageCount + 1] + walOffsetsByPageNumber.keys.filter { $0 > filePageCount }.sorted().map { $0..<$0 + 1 }).joined()
     }
 
-    /// Whether a page is neither in the file nor in the write-ahead log. SQLite leaves such a page only if it is free.
+    /// Whether some page of the database is neither in the file nor in the write-ahead log. In an intact database, only free pages can be.
     var lacksPages: Bool { pageCount - filePageCount > walOffsetsByPageNumber.keys.count { $0 > filePageCount } }
 
-    /// Lays the write-ahead log at `walPath` over the file's pages. Like SQLite, it takes only whole commits before the first bad frame.
-    /// With a larger `frameCount`, the pages that a bad frame may be of read as zeros, unless a later frame replaces them.
+    /// Returns the pages with the write-ahead log at `walPath` applied. Like SQLite, it takes only whole commits before the first bad
+    /// frame. With a larger `frameCount`, any page that a bad frame may have held reads as zeros, unless a later frame replaces it.
     func overlaid(with check: WriteAheadLog, at walPath: String, frameCount: Int? = nil) throws(StorageError) -> RawPages {
         var pages = self
         try pages.overlay(check, at: walPath, frameCount: frameCount ?? check.committedFrameCount)
@@ -52,7 +52,7 @@ struct RawPages: Sendable {
             let offset = WriteAheadLog.offset(ofFrame: index)
             let page = Int(check.frames[index].page)
             uncommitted[page] = offset + WriteAheadLog.frameHeaderBytes
-            // A bad frame may have parts of a former version of its page, whose rows have valid checksums.
+            // Make such pages read as zeros: a bad frame may contain parts of an older version, whose rows have valid checksums.
             if let other = check.solvedPagesOfBadFrames[index] { for lost in [page, other] { uncommitted[lost] = log.byteCount } }
             guard let committedCount = check.pageCountsOfCommits[index] else { continue }
             walOffsetsByPageNumber.merge(exchange(&uncommitted, with: [:])) { $1 }

@@ -23,7 +23,7 @@ struct SalvagedElements: ~Copyable {
         self.selectElements = select
     }
 
-    /// Returns false if the collection has an element at that place already.
+    /// Copies one element of a collection. Returns false if the collection already has an element with that subkey.
     @discardableResult
     func add(_ row: RawRecord, isPossiblyDeleted isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         try row.bind(to: insertElement)
@@ -38,8 +38,8 @@ struct SalvagedElements: ~Copyable {
         try insertLongValue.run()
     }
 
-    /// Fills the collections that are incomplete with a peer's elements. They count as doubtful, since the peer may be at another slot.
-    /// Each replica numbers its long values by itself, so those of the peer with this `number` get ids of their own.
+    /// Fills incomplete collections with a peer's elements, which count as possibly deleted, since the peer may be at another slot. The ids
+    /// of long values differ between replicas, so the peer's are shifted into a range of their own, which `number` selects.
     func copyLostElements(from peer: DamagedTable, number: Int, _ connection: borrowing Connection) throws(StorageError) {
         var incomplete: Set<UInt64> = []
         let rows = try connection.prepare("SELECT value FROM key_values WHERE kind > 0")
@@ -68,7 +68,7 @@ struct SalvagedElements: ~Copyable {
         }
     }
 
-    /// Only elements with long values can be damaged here, since all others were verified before they were copied.
+    /// Deletes the elements that fail their checksums. Only those with long values can, since all others were verified before copying.
     private func deleteDamagedElements(of collections: Set<UInt64>, _ connection: borrowing Connection) throws(StorageError) {
         let delete = try connection.prepare("DELETE FROM element_rows WHERE collection = ?1 AND place = ?2")
         for collection in collections.sorted() {

@@ -133,8 +133,8 @@ package struct TableSalvage: ~Copyable {
         }
     }
 
-    /// Takes the rows of keys that a peer had written by this table's slot. They count as doubtful, since a peer that is behind has rows
-    /// which were changed or deleted later. Sessions and the like have no slots, so only a peer at the same slot can give those.
+    /// Copies the key rows that a peer last wrote at or before this table's slot. They count as possibly deleted, since the peer may lag.
+    /// Sessions and similar records have no slot, so they are copied only from a peer at exactly the same slot.
     private mutating func copyLostKeysAndRecords(from peer: DamagedTable, _ connection: borrowing Connection) throws(StorageError) {
         let slot = source.estimatedAppliedSlot
         let lost = peer.state?.appliedUpTo == slot ? damagedAuxiliaryTables : []

@@ -38,7 +38,7 @@ enum Database {
         try Connection(path: path, access: access, busyTimeout: busyTimeout, vfs: vfs, checksums: checksums)
     }
 
-    /// Copies the whole write-ahead log into the file, and truncates it. False if another program or a full disk prevents that.
+    /// Checkpoints the whole write-ahead log, and truncates it. Returns false if another program or a full disk prevents that.
     static func tryTruncateWAL(_ connection: borrowing Connection) throws(StorageError) -> Bool {
         connection.setBusyTimeout(milliseconds: 0)
         defer { connection.setBusyTimeout(milliseconds: Int32(busyTimeoutMilliseconds)) }

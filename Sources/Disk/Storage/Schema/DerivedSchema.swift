@@ -1,7 +1,7 @@
 import DecreeSQLite
 
-/// The views and triggers of a file. They hold no data, so whatever a person or a disk has done to them, they can be made again from the
-/// migrations. A person's own views stay, unless this system's SQLite can't parse them.
+/// Restores a file's views and triggers after a person or the disk has changed them. They hold no data, so they can be recreated from the
+/// migrations. Views that a person has added stay, unless this system's SQLite can't parse them.
 enum DerivedSchema {
     struct Definition: Hashable, Sendable {
         let type: String
@@ -16,15 +16,15 @@ enum DerivedSchema {
         }
     }
 
-    /// Returns a line for the operator about each kind of change. If a lock or a full disk is in the way, it changes nothing.
+    /// Restores the views and triggers, and returns notices for the operator. Changes nothing if a lock or a full disk blocks the write.
     static func restore(in connection: borrowing Connection, _ kind: DatabaseKind) throws(StorageError) -> [String] {
         let found = try Definition.all(in: connection)
         let isCurrent = try connection.integer("PRAGMA user_version") == Int64(kind.migrations.count)
         let own = isCurrent ? try DatabaseTemplate.viewsAndTriggers(kind) : []
         let present = Set(found)
-        // A trigger without its table would keep the `sqlite3` shell from reading what is left of the file.
+        // Restore a trigger only if its table exists. Otherwise the `sqlite3` shell could not read what is left of the file.
         let tables = Set(try connection.rows("SELECT name FROM sqlite_schema WHERE type = 'table'") { $0.text(0) })
-        // A person's table or index may have taken the name of a dropped view. SQLite ignores the case of names.
+        // Don't restore a view whose name a person has since given to a table or an index. SQLite ignores the case of names.
         let taken = Set(try connection.rows("SELECT lower(name) FROM sqlite_schema WHERE type IN ('table', 'index')") { $0.text(0) })
         let lost: [Definition] = own.filter {
             !present.contains($0) && ($0.type == "view" ? !taken.contains($0.name) : tables.contains($0.table))
@@ -51,12 +51,12 @@ enum DerivedSchema {
             _ = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0).prepare(definition.sql)
             return true
         } catch {
-            // This includes each of a person's triggers, whose table is missing here. Those never fire for a node anyway.
+            // All triggers that a person has added end up here, since this database lacks their tables. A node never fires them anyway.
             return false
         }
     }
 
-    /// `DROP` does not know an object that SQLite has not parsed, so the rows of the schema are deleted instead.
+    /// Replaces views and triggers by editing `sqlite_schema` directly, since `DROP` can't find an object that SQLite failed to parse.
     private static func replace(_ removed: [Definition], by added: [Definition], _ connection: borrowing Connection) throws(StorageError) {
         let transaction = try connection.begin()
         try connection.editingSchema { () throws(StorageError) in

@@ -1,23 +1,23 @@
 import DecreeSQLite
 
-/// Checks what SQLite keeps in a file beside the rows: the header, the trees and the list of free pages.
+/// Checks SQLite's own structures in a database file: the header, the b-trees and the list of free pages.
 enum FileStructure {
     static let unwritableHeader: String = "its header forbids SQLite to write it"
     private static let writeVersionOffset: Int = 18
 
-    /// Reads the whole file. Nil if it is intact.
+    /// Runs SQLite's integrity check on the whole file. Returns a description of the damage, or nil if the file is intact.
     static func problem(of connection: borrowing Connection, findingsMax: Int) throws(StorageError) -> String? {
-        // In a file with views, the whole check of SQLite 3.40 may skip the free pages.
+        // Check the free pages separately, since `integrity_check` of SQLite 3.40 may skip them in a file with views.
         if let problem = try run("integrity_check(\(findingsMax))", on: connection) { return problem }
         if let problem = try problemOfFreePages(connection) { return problem }
         return try hasUnwritableHeader(connection) ? unwritableHeader : nil
     }
 
-    /// Reads only the schema and the list of free pages. With a wrong list, SQLite would overwrite a page that is in use.
+    /// Checks only the schema and the freelist, and returns the damage or nil. A wrong freelist makes SQLite overwrite pages in use.
     static func problemOfFreePages(_ connection: borrowing Connection) throws(StorageError) -> String? {
         let check = "quick_check(sqlite_schema)"
         guard let problem = try run(check, on: connection) else { return nil }
-        // SQLite words a failed read like damage. Only damage is sure to show again.
+        // Run the check again, since SQLite reports a failed read like damage. Only real damage is sure to give the same result.
         guard try run(check, on: connection) == problem else {
             throw StorageError(.inputOutput, "\(connection.path): a read has failed (\(problem)); check the disk, then start again")
         }

@@ -38,8 +38,8 @@ enum Schema {
         return Int(version)
     }
 
-    /// One bad bit in the header can make a file look like a file of another program or of a newer release. With `suspectsDamage`, this
-    /// throws `damaged` instead if the rest of the file contradicts the header.
+    /// Checks the file like the other overload. With `suspectsDamage`, it throws `damaged` if the rest of the file contradicts the header,
+    /// since one flipped bit there can make the file look like that of another program or of a newer release.
     static func checkCompatibility(_ connection: borrowing Connection, _ kind: DatabaseKind, suspectsDamage: Bool) throws(StorageError)
         -> Int
     {

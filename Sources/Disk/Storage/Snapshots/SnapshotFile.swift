@@ -26,7 +26,7 @@ enum SnapshotFile {
         guard mode == "delete" else { throw StorageError(.busy, "\(path) is open in another program") }
     }
 
-    /// Gives a snapshot the table version 24, so that a peer of release 0.7.0 can install it. Version 25 differs only in its triggers.
+    /// Downgrades a snapshot to schema version 24, so that a peer of release 0.7.0 can install it. Version 25 differs only in its triggers.
     static func revertToVersion24(_ path: String, vfs: String?, checksums: PageChecksums) throws(StorageError) {
         try withWriteConnection(path, vfs, checksums) { (connection) throws(StorageError) in
             try connection.execute("PRAGMA synchronous = OFF")
@@ -40,7 +40,7 @@ enum SnapshotFile {
         }
     }
 
-    /// Deletes from a snapshot what no key has any more, and copies the rest into a new file, which has no unused bytes of the old one.
+    /// Deletes a snapshot's orphaned elements, and copies it with `VACUUM INTO`, so that no deleted bytes remain in the new file `copy`.
     static func copyLiveRows(of path: String, to copy: String, keepingSessions: Bool, vfs: String?) throws(StorageError) {
         try withWriteConnection(path, vfs) { (connection) throws(StorageError) in
             try connection.execute("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF")
@@ -56,7 +56,7 @@ enum SnapshotFile {
                 if try connection.hasTable("deferred") { try connection.execute("DELETE FROM deferred WHERE id % 4 = 2") }
                 try AuxiliaryStateTables.updateCombinedChecksum(connection)
             }
-            // SQLite would take such a name for a URI.
+            // Prefix a path that starts with `file:`, since SQLite would parse it as a URI.
             try connection.prepare("VACUUM INTO ?1").run(with: copy.hasPrefix("file:") ? "./" + copy : copy)
         }
     }

@@ -48,7 +48,7 @@ struct SnapshotReceiver: Sendable {
         else { return incoming?.storedBytes ?? 0 }
         try fileSystem.write(chunk.bytes, to: partialFilePath(offer.slot), at: chunk.offset)
         incoming.storedBytes += UInt64(chunk.bytes.count)
-        // A failed sync may lose earlier chunks, and no later sync reports that. So the transfer counts as ended until this one succeeds.
+        // Forget the transfer until the sync below succeeds. A failed sync may lose earlier chunks, and no later sync would report that.
         self.incoming = nil
         if incoming.isComplete || incoming.storedBytes >= incoming.syncedBytes + Self.bytesBetweenSyncs {
             try fileSystem.sync(partialFilePath(offer.slot))

@@ -1,6 +1,6 @@
 import DecreeSQLite
 
-/// Keeps a table's caches within its share of the node's memory, and fills its hints.
+/// Keeps a table's caches within its share of the node's memory, and fills its cache of row ids (`RowIDHints`).
 extension TableStore {
     /// If the table's share of cache memory shrinks by at least this much, free memory is returned to the system. Less is not worth a walk
     /// through the heap.

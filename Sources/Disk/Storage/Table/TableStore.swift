@@ -24,13 +24,13 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     /// Copies of the table's `keyCount` and `knowsServedKeyRange`, which other threads read without taking the table's lock.
     private let appliedKeyCount = Atomic<UInt64>(0)
     private let cachedKnowsServedKeyRange: Atomic<Bool>
-    /// Whether a write to the file that `makeDurable` has forced is still in flight.
+    /// Whether a write to the file that `flushAndCheckpoint` has forced is still in flight.
     private let isForcedWriteInFlight = Atomic(false)
 
     private let isReadTransactionEndScheduled = Atomic(false)
     /// Set while the table's thread does nothing but poll for pages from the disk, or is about to.
     private let isPollingForDiskPages = Atomic(false)
-    /// Whether a read on the event loop that finds the table's lock taken tries it again. A poll holds the lock for mere microseconds.
+    /// Whether a read on the event loop retries if the table's lock is taken. It does while the table only polls the disk, which is quick.
     package var retriesLockForReads: Bool { isPollingForDiskPages.load(ordering: .relaxed) }
 
     /// How long reads on the event loop keep their SQLite read transaction open for reuse, and with it their locks on the file.
@@ -142,7 +142,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             // If threads compete for the table's lock, look only at memory. Starting a disk read takes as long as a whole query, and the
             // table's thread can do that while the event loop serves its sockets.
             if let answer = isCrowded ? table.withoutFileAccess(read) : read(&table) { return answer }
-            // Otherwise a read of a cached key that meets the first poll would queue behind this one, and wait for the disk too.
+            // Let other inline reads retry the lock from now on. Otherwise reads of cached keys would queue behind this one's disk read.
             if table.takeInlineReadMissedPage() { isPollingForDiskPages.store(true, ordering: .relaxed) }
             return nil
         }
@@ -237,7 +237,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         }
     }
 
-    /// Has everything that is applied by now written to the file, and then calls `then` on the writer's executor.
+    /// Requests that all changes applied so far be written to the file, and then calls `then` on the writer's executor.
     private func writeAppliedChangesToFile(then: @escaping @Sendable () -> Void) {
         executor.enqueue { [self] in
             withTableLocked { (table, _) throws(StorageError) in table.requestWriteToFile(then: then) }
@@ -246,8 +246,8 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
 
     package var byteCount: Int { writer.usedFileBytes.load(ordering: .relaxed) }
 
-    /// Has the newest changes written as soon as possible, for the snapshot that is being copied. The last slot of that batch becomes the
-    /// snapshot's slot. `then` gets it on the writer's executor, between that batch and the next.
+    /// Requests that the newest changes be written as soon as possible, for the snapshot that is being copied. The last slot of that batch
+    /// becomes the snapshot's slot. `then` gets it on the writer's executor, between that batch and the next.
     func writeBatchToCompleteSnapshot(then: @escaping @Sendable (Slot) -> Void) {
         executor.enqueue { [self] in
             withTableLocked { (table, _) throws(StorageError) in table.onSnapshotBatchWritten = then }
@@ -311,7 +311,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             if let delay = table.claimNextDiskPollDelay() {
                 after.callbacks.append { [self] in enqueueUnlessClosing(after: delay, pollForRequestedPages) }
             }
-            // Put this event before `applied`, or the leader would propose another step for a long command that needs none.
+            // Put this event before `entriesApplied`, or the leader would propose another step for a long command that needs none.
             if let wants = table.takeNeedsCommandStepIfChanged() { after.events.insert(.longCommandNeedsStep(wants), at: 0) }
             for read in table.eventRecorder.longReadViews.takeReadsToStart() { after.callbacks.append { [self] in startLongRead(read) } }
             return after
@@ -507,8 +507,8 @@ private struct ActionsAfterUnlock: Sendable {
     var mustStartBatchTimer = false
     var callbacks: [@Sendable () -> Void] = []
 
-    /// Inserts an event with changed records of cross-shard transactions, ahead of the `applied` event of the entries that changed them.
-    /// The leader has to know that a transaction has locked keys before it tells the coordinator so, since the coordinator's prepare
+    /// Inserts an event with changed records of cross-shard transactions, ahead of the `entriesApplied` event of the entries that changed
+    /// them. The leader has to know that a transaction has locked keys before it tells the coordinator so, since the coordinator's prepare
     /// request may follow immediately.
     mutating func insertRecordChangesEvent(_ parts: TransactionRecordChanges) {
         let start = events.lastIndex { if case .transactionRecordsChanged = $0 { true } else { false } } ?? 0

@@ -43,7 +43,7 @@ package final class ThreadPool: Sendable {
     fileprivate func assignThread(to queue: SerialQueue) {
         let thread = state.withLock { state -> SerialThread? in
             if let thread = state.idleThreads.popLast() { return thread }
-            // If no thread can be started, that is no error: the queue waits for one of the existing threads.
+            // Ignore a failure to start a thread: the queue then waits for one of the existing threads.
             if state.threads.count < threadsMax, let thread = try? SerialThread(name: "\(name) \(state.threads.count + 1)") {
                 state.threads.append(thread)
                 return thread

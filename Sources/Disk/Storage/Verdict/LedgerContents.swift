@@ -1,7 +1,7 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// What a start needs of a ledger, checked: its header, and all entries that are not known to be chosen.
+/// The verified part of a ledger that startup needs: its header and position. Reading it also checks all entries not known to be chosen.
 struct LedgerContents: Sendable {
     let header: LedgerHeader
     let position: LedgerPosition
@@ -9,7 +9,7 @@ struct LedgerContents: Sendable {
 
     var isOnlyMember: Bool { header.configurationHistory.hasSingleMember }
 
-    /// Nil if the ledger is new. Throws if it is damaged, or has forgotten an entry.
+    /// Reads and verifies the ledger. Returns nil if it is new. Throws if it is damaged, or has lost an entry.
     init?(_ connection: borrowing Connection) throws(StorageError) {
         schemaVersion = Int(try connection.integer("PRAGMA user_version") ?? 0)
         guard schemaVersion > 0, let header = try LedgerHeader(connection) else { return nil }
@@ -30,7 +30,7 @@ struct LedgerContents: Sendable {
         return expected <= header.acceptor.chosenUpTo ? expected : nil
     }
 
-    /// Returns the last slot that has a row, or `chosenUpTo`.
+    /// Verifies the log rows above `chosenUpTo`, and returns the last slot that has a row, or `chosenUpTo` if there is none.
     private static func checkOpenRows(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) -> Slot {
         var last = header.acceptor.chosenUpTo
         var mayHaveGaps = !proposesAllOpenSlots(header)
@@ -51,7 +51,8 @@ struct LedgerContents: Sendable {
         return last
     }
 
-    /// A group's single member writes its entries in order, once no former configuration governs an open slot.
+    /// Whether the log can't have gaps above `chosenUpTo`. That holds for a group's only member, which writes in order, once no older
+    /// configuration governs an undecided slot.
     private static func proposesAllOpenSlots(_ header: LedgerHeader) -> Bool {
         let history = header.configurationHistory
         guard history.hasSingleMember, let newest = history.configurations.last else { return false }

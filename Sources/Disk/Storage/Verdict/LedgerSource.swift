@@ -1,11 +1,10 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// The files of a closed ledger, read without SQLite's help and without a change: its file, the write-ahead log that goes with it, and its
-/// mark.
+/// Reads the files of a closed ledger directly, without changing them: the main file, its write-ahead log, and its `-end` file.
 struct LedgerSource: Sendable {
     let path: String
-    /// The `-wal`, or its second name if only that has the commits.
+    /// The path of the write-ahead log to use: the `-wal`, or its hard link if only the link has all commits.
     private(set) var walPath: String
     private(set) var wal: WriteAheadLog
     let mark: LedgerMark?
@@ -13,11 +12,11 @@ struct LedgerSource: Sendable {
     private let filePages: RawPages
     private let fileSystem: any StorageFileSystem
 
-    /// A second name of the `-wal`, as a hard link. A `sqlite3` shell that may write copies the `-wal` up to its first bad frame when it
-    /// leaves, and deletes it. The commits behind that frame then still have this name.
+    /// The path of a hard link to the `-wal`. When a read-write `sqlite3` shell exits, it checkpoints the `-wal` up to the first bad frame
+    /// and deletes it. The link preserves the commits after that frame.
     static func walLinkPath(ofLedger path: String) -> String { path + "-wal.link" }
 
-    /// A proven copy of a damaged ledger. Once it has this name, it counts instead of the ledger (`LedgerRepair`).
+    /// The path of a damaged ledger's repaired copy. While this file exists, it is valid instead of the ledger (`LedgerRepair`).
     static func repairedPath(ofLedger path: String) -> String { path + ".repaired" }
 
     init(path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
@@ -35,16 +34,16 @@ struct LedgerSource: Sendable {
 
     var usesWALLink: Bool { walPath != path + "-wal" }
 
-    /// The pages as SQLite would see them. It ignores the write-ahead log of an empty file.
+    /// Returns the pages as SQLite would see them. Like SQLite, it ignores the write-ahead log if the main file is empty.
     func pages() throws(StorageError) -> RawPages { filePages.pageCount == 0 ? filePages : try filePages.overlaid(with: wal, at: walPath) }
 
-    /// The pages with the commits behind bad frames too. Nil if a bad frame may be of any page.
+    /// Returns the pages including the commits that follow bad WAL frames. Returns nil if the page number of a bad frame is unknown.
     func pagesPastBadFrames() throws(StorageError) -> RawPages? {
         guard let count = wal.frameCountPastDamage else { return nil }
         return try filePages.overlaid(with: wal, at: walPath, frameCount: count)
     }
 
-    /// The pages with or without the write-ahead log, whichever reach farther.
+    /// Returns the pages with the write-ahead log applied, or those of the main file alone if they hold a later state.
     func newestPages() throws(StorageError) -> RawPages {
         let pages = try pages()
         guard pages.hasWALPages, let inFile = try position(of: filePages) else { return pages }
@@ -65,7 +64,7 @@ struct LedgerSource: Sendable {
         throw .ledgerDamaged(path, "its -wal is damaged at frame \(frame): synced commits stand behind it that SQLite would drop")
     }
 
-    /// Throws if the files show that the ledger has been farther than `found`, or do not belong together.
+    /// Throws if the files show that the ledger once had a later position than `found`, or if they do not belong together.
     func requireNothingIsLost(_ found: LedgerContents) throws(StorageError) {
         let inFile = wal.ownFrameCount > 0 ? try position(of: filePages) : nil
         if let shortfall = inFile.flatMap(found.position.shortfall) {
@@ -86,8 +85,8 @@ struct LedgerSource: Sendable {
         }
     }
 
-    /// Without a mark, nothing shows that a missing `-wal` was empty. A ledger of an older release has none, but its `-shm` counts the
-    /// frames that were not checkpointed (<https://www.sqlite.org/walformat.html#the_wal_index_header>).
+    /// Throws if the `-wal` is missing and may have held commits. This is for a ledger without an `-end` file. That is normal in an older
+    /// release, where the `-shm` counts the uncheckpointed frames (<https://www.sqlite.org/walformat.html#the_wal_index_header>).
     private func requireWAL(schemaVersion: Int) throws(StorageError) {
         guard try fileSystem.byteCount(of: walPath) == nil else { return }
         guard schemaVersion < LedgerMark.firstLedgerVersion else {
@@ -101,19 +100,19 @@ struct LedgerSource: Sendable {
         .damaged(path, "\(problem); put the right files back if you can. Without them, \(StorageError.mustNotVote(path))")
     }
 
-    /// A link that is another file than the `-wal` has outlived it, or the directory is a copy.
+    /// Whether the hard link has commits that the `-wal` lacks. The two differ if the `-wal` was deleted, or if the directory is a copy.
     private func hasMoreCommits(_ linked: WriteAheadLog, at linkPath: String) throws(StorageError) -> Bool {
         guard linked.ownFrameCount > wal.ownFrameCount else { return false }
         guard wal.ownFrameCount == 0 else { return linked.salts == wal.salts }
         if linked.hasDamagedSyncedCommit { return true }
-        // A shell that has copied all commits may have changed the file since, and the link's pages would no longer fit.
+        // Use the link only if the main file is behind it. A shell that checkpointed all commits may have changed that file since.
         guard let withLink = try position(of: filePages.overlaid(with: linked, at: linkPath), readsLog: true) else { return false }
         guard let inFile = try position(of: filePages, readsLog: true) else { return true }
         return inFile.shortfall(comparedTo: withLink) != nil
     }
 
-    /// Nil if those pages are damaged. A checkpoint that was interrupted leaves a file whose pages do not fit together, so without
-    /// `readsLog` this reads only two rows.
+    /// Returns the ledger's position according to `pages`, or nil if they are damaged. Unless `readsLog` is set, it reads only two rows,
+    /// since an interrupted checkpoint leaves a file whose pages do not fit together.
     private func position(of pages: RawPages, readsLog: Bool = false) throws(StorageError) -> LedgerPosition? {
         do throws(StorageError) {
             return try pages.withConnection(path) { (connection) throws(StorageError) in

@@ -1,6 +1,6 @@
 import DecreeSQLite
 
-/// The file in which a repair is tried before a start has its verdict. It is deleted with this value, unless it was renamed.
+/// A temporary file in which startup tries a repair before it changes any real file. It is deleted with this object, unless it was renamed.
 final class ScratchCopy: Sendable {
     enum Kind: String, CaseIterable {
         case ledger = "ledger.sqlite.copying"

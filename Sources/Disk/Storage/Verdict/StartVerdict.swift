@@ -1,42 +1,42 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// What a start will do with a replica's files (docs/internals/start.md). A `StartJudge` finds that out without changing any of them.
+/// How startup will open or repair a replica's files (docs/internals/start.md). `StartJudge` decides that without changing any of them.
 package struct StartVerdict: Sendable {
     enum Ledger: Sendable {
         /// The files are used as they are.
         case open
-        /// This proven copy takes the place of the damaged ledger.
+        /// The ledger is damaged, and this repaired and verified copy replaces it.
         case replace(by: ScratchCopy, because: StorageError)
-        /// An earlier start was putting such a copy in place.
+        /// An earlier startup was interrupted while it replaced the ledger with a repaired copy. That has to be finished.
         case finishRepair
     }
 
     let ledger: Ledger
     let source: LedgerSource
-    /// The ledger's pages as they will be. `contents` is nil if the replica is new.
+    /// The ledger's pages as they will be after any repair. `contents` is read from them, and is nil if the replica is new.
     let pages: RawPages
     let contents: LedgerContents?
     let table: TableVerdict
 }
 
-/// Reads a closed replica's files, and decides how it can start. It throws the start's refusal. A start and `decree verify` both ask it.
+/// Reads a closed replica's files, and decides how to open or repair them, or throws if it can't start. Startup and `decree verify` use it.
 ///
-/// It writes only the `ScratchCopy` of a repair, so a refusal leaves every byte.
+/// It writes only the temporary file of a trial repair (`ScratchCopy`), so the replica's files are unchanged if it throws.
 struct StartJudge {
     let directory: String
-    /// Nil accepts the files of any replica.
+    /// The replica that the files must belong to. With nil, those of any replica are accepted.
     let owner: ReplicaOwner?
     let environment: StorageEnvironment
-    /// Where repairs are tried.
+    /// The directory for the temporary files of trial repairs.
     let scratchDirectory: String
-    /// Without it, all rows are read only if something is amiss. A running replica finds the damage of other rows when it meets them.
+    /// Whether to verify all rows even if nothing suggests damage. If not, the running replica finds damaged rows when it reads them.
     let readsAllRows: Bool
 
     private var fileSystem: any StorageFileSystem { environment.fileSystem }
     private var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }
 
-    /// `ledgerDamage` is what the caller has found in the ledger since an earlier verdict.
+    /// Decides how to open the ledger and the table. `ledgerDamage` is damage that the caller has found since an earlier decision.
     func decide(ledgerDamage: StorageError? = nil) throws(StorageError) -> StartVerdict {
         let source = try LedgerSource(path: ledgerPath, fileSystem)
         let repairedPath = LedgerSource.repairedPath(ofLedger: ledgerPath)
@@ -81,14 +81,14 @@ struct StartJudge {
                 return StartVerdict(ledger: ledger, source: source, pages: pages, contents: nil, table: .create)
             }
             if let owner { try contents.header.identity.owner.checkMatches(owner, path: ledgerPath) }
-            // The files beside a finished copy are half exchanged, and were compared with it before.
+            // Skip this check for an interrupted repair: the old files are half overwritten, and the copy has passed it before.
             if case .finishRepair = ledger {} else { try source.requireNothingIsLost(contents) }
             let table = try TableJudge(start: self, ledger: contents).decide(connection)
             return StartVerdict(ledger: ledger, source: source, pages: pages, contents: contents, table: table)
         }
     }
 
-    /// A ledger has no page checksums, and no checksum of a row covers its header or its free pages.
+    /// Checks SQLite's own structures in the ledger. A ledger has no page checksums, and row checksums cover neither header nor freelist.
     private func checkStructure(_ connection: borrowing Connection, isCutShort: Bool) throws(StorageError) {
         let version = try Schema.checkCompatibility(connection, .ledger, suspectsDamage: true)
         guard version > 0 else { return }
@@ -98,7 +98,7 @@ struct StartJudge {
             ? try FileStructure.problem(of: connection, findingsMax: 20) : try FileStructure.problemOfFreePages(connection)
         if let problem { throw .ledgerDamaged(ledgerPath, problem) }
         try FileStructure.requireExpectedPageSize(connection)
-        // A ledger from before the first release lacks columns that the checks read.
+        // Upgrade a ledger from before the first release, since it lacks columns that the checks read.
         if version < Schema.firstReleasedVersion { try Schema.upgrade(connection, .ledger) }
     }
 }

@@ -9,10 +9,10 @@ struct ExaminedTable: Sendable {
     let checksums: PageChecksumLoader.Origin
 }
 
-/// Finds out whether a closed table is intact, and changes none of its files. The page checksums vouch for it if they fit the file and the
-/// `-wal`. Otherwise a check of all rows decides which of them is wrong (docs/internals/page-sums.md).
+/// Finds out whether a closed table is intact, without changing its files. It counts as intact if its page checksums match the file and the
+/// `-wal`. Otherwise all rows are checked, to tell whether the table or the checksums are wrong (docs/internals/page-sums.md).
 struct TableExaminer {
-    /// Why the page checksums can't vouch for a table.
+    /// Why the page checksums are not enough to trust a table, so that all of its rows have to be checked.
     private enum Doubt {
         case noChecksums
         /// The caller wants all rows read, or release 0.6.0 stopped before it had checked them.
@@ -26,7 +26,7 @@ struct TableExaminer {
     private let filePages: RawPages
     /// The pages as SQLite would see them.
     private let pages: RawPages
-    // These are the intact state rows, without and with the `-wal`.
+    // The table's state row without and with the `-wal` applied. Each is nil if the row is damaged or missing.
     private let stateInFile: TableState?
     private let stateWithWAL: TableState?
 
@@ -44,10 +44,10 @@ struct TableExaminer {
 
     var states: [TableState] { [stateInFile, stateWithWAL].compactMap(\.self) }
 
-    /// Whether the `-wal` is older, cut or damaged, and hides commits that the file has.
+    /// Whether the `-wal` is outdated, truncated or damaged, so that applying it would hide commits that the main file has.
     var isFileAheadOfWAL: Bool { stateInFile?.appliedUpTo ?? .none > stateWithWAL?.appliedUpTo ?? .none }
 
-    /// Throws `damaged` if the table can't be used, and `interrupted` if the environment's handler ends the check of all rows.
+    /// Verifies the table. Throws `damaged` if it can't be used, and `interrupted` if the progress handler aborts the check of all rows.
     func examine(as expected: TableState) throws(StorageError) -> ExaminedTable {
         if let reason = try SuspectMarker(ofTable: path, fileSystem).readReason() {
             return try checkAllRows(expected, .suspectedDamage(reason))
@@ -74,13 +74,13 @@ struct TableExaminer {
         return table
     }
 
-    /// A `-wal` and its checksums may match each other, and belong to a file of another age. Each batch writes the state row, so that
-    /// row's page tells the file's age.
+    /// Describes how the main file is older, newer or shorter than the page checksums say, or returns nil. The `-wal` alone can't show
+    /// that. Each batch writes the state row, so that row's page tells the file's age.
     private func misfitOfFile(_ history: ChecksumHistory, _ state: ChecksumHistory.RecoveredState) throws(StorageError) -> String? {
         if isFileAheadOfWAL { return "its -wal is older than its file" }
         let statePage = RecordScan.stateTableRootPage
         if !history.mayBeInFile(checksum: Self.checksum(of: try filePages.read(statePage), statePage), page: statePage) {
-            // A power cut during a checkpoint may tear the page, which the `-wal` then still has.
+            // Accept a page that was torn by a power cut during a checkpoint, if the `-wal` still has it.
             let isTorn = try !BTreePage(statePage, of: filePages).isWellFormed || stateInFile == nil
             guard isTorn, wal.committedFrames.contains(where: { $0.page == statePage }) else {
                 return "its file has another age than its sums"
@@ -101,7 +101,7 @@ struct TableExaminer {
 
     private static func checksum(of page: [UInt8], _ number: Int) -> UInt32 { page.withUnsafeBytes { PageChecksum.of($0, page: number) } }
 
-    /// A process that ends while it creates a table leaves one without a state row.
+    /// Returns the table's applied slot. It is `.none` if there is no state row, as when a process ended while creating the table.
     private func readSlot(_ expected: TableState, inspecting inspect: @escaping (Int, [UInt8]) -> Void) throws(StorageError) -> Slot {
         try pages.withConnection(path, inspecting: inspect) { (connection) throws(StorageError) in
             guard try Schema.checkCompatibility(connection, .table) > 0, let state = try TableState.read(connection) else { return .none }

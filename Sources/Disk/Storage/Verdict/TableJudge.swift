@@ -2,26 +2,26 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// Where a starting replica gets its table from.
+/// How a starting replica gets a usable table: by creating, opening or rebuilding it.
 enum TableVerdict: Sendable {
     enum Source: Sendable {
         case ownSnapshot(SnapshotOffer)
-        /// An empty table, which the log fills from slot 1 on.
+        /// An empty table, into which the whole log is replayed from slot 1.
         case log
-        /// A copy of the damaged table's intact rows, which are proven to be all.
+        /// A copy of the damaged table's intact rows. The stored hashes have proven that no row is missing.
         case ownRows(ScratchCopy, TableState)
-        /// An empty table, until a peer's snapshot comes. With `mayBeRepaired`, its own rows are tried if none does.
+        /// An empty table, until a peer sends a snapshot. With `mayBeRepaired`, the damaged table is repaired if no peer does.
         case peer(mayBeRepaired: Bool)
     }
 
     /// Nothing was ever chosen, so the table begins empty.
     case create
     case open(ExaminedTable)
-    /// The table gets a new generation.
+    /// The table is missing or unusable, and is rebuilt in a new file.
     case rebuild(from: Source, because: String)
 }
 
-/// Decides whether the table that a ledger names can be used, and what else replaces it. It changes no file of the replica.
+/// Decides whether the ledger's current table can be used, and if not, from what to rebuild it. It changes no file of the replica.
 struct TableJudge {
     let start: StartJudge
     let ledger: LedgerContents
@@ -36,10 +36,10 @@ struct TableJudge {
         return TableState(owner: identity.owner, incarnation: identity.replica.incarnation, fileGeneration: acceptor.tableGeneration)
     }
 
-    /// `log` is a connection to the ledger. `damage` is what the caller has found in the table since an earlier verdict.
+    /// Decides how to get a usable table. `log` is a connection to the ledger, and `damage` what the caller has found in the table.
     func decide(_ log: borrowing Connection, damage: String? = nil) throws(StorageError) -> TableVerdict {
         guard let examiner = try examineUnlessAheadOfLog() else {
-            // No table is lost if nothing was ever chosen: the first start has ended before it created the file.
+            // A missing table is no loss if nothing was ever chosen: the first startup ended before it created the file.
             if acceptor.chosenUpTo == .none, try tableFiles.nextGeneration(above: 0) <= acceptor.tableGeneration { return .create }
             let former = try tableFiles.generationsOnDisk().max().map {
                 ", and \(ReplicaDirectory.tablePath(start.directory, generation: $0)) was given up"
@@ -55,15 +55,15 @@ struct TableJudge {
         try requireLogReaches(table.appliedUpTo, of: path)
         guard let problem = try whyLogDoesNotContinue(table.appliedUpTo, log) else { return .open(table) }
         let verdict = try rebuild(because: problem, mayBeRepaired: examiner.isFileAheadOfWAL, log)
-        // An empty table waits for a peer's snapshot already. Rebuilding it would only make another one at each start.
+        // Keep an empty table that already waits for a peer's snapshot. Rebuilding it would only create another one at each startup.
         if case .rebuild(.peer(mayBeRepaired: false), _) = verdict, table.appliedUpTo == .none { return .open(table) }
         return verdict
     }
 
-    /// Begins to examine the table that the ledger names. Nil if it is missing. Throws if a table shows that the ledger has lost entries.
+    /// Returns an examiner for the ledger's current table, or nil if that is missing. Throws if a table is ahead of the ledger's log.
     func examineUnlessAheadOfLog() throws(StorageError) -> TableExaminer? {
         let generations = try tableFiles.generationsOnDisk()
-        // With peers, a later table may be a snapshot that the ledger has yet to adopt.
+        // Check newer table files only in a single-member group. Otherwise they may be peers' snapshots that are not installed yet.
         for later in generations.sorted() where later > acceptor.tableGeneration && ledger.isOnlyMember {
             try requireLogReaches(TableExaminer(path: ReplicaDirectory.tablePath(start.directory, generation: later), start))
         }
@@ -73,7 +73,7 @@ struct TableJudge {
         return examiner
     }
 
-    /// A replica with peers rolls its table forward up to a gap, and gets a snapshot then.
+    /// Returns why the log can't roll a table at `slot` forward, or nil if it can. Peers can bridge a later gap with a snapshot.
     private func whyLogDoesNotContinue(_ slot: Slot, _ log: borrowing Connection) throws(StorageError) -> String? {
         guard slot >= acceptor.compactedUpTo else {
             return "\(path) is too old: it stands at slot \(slot), and the log begins behind slot \(acceptor.compactedUpTo)"
@@ -85,13 +85,13 @@ struct TableJudge {
     private func rebuild(because reason: String, mayBeRepaired: Bool, _ log: borrowing Connection) throws(StorageError) -> TableVerdict {
         if let offer = try newestUsableSnapshot(log) { return .rebuild(from: .ownSnapshot(offer), because: reason) }
         if try ledger.firstGap(after: .none, log) == nil { return .rebuild(from: .log, because: reason) }
-        // A peer's snapshot comes sooner than a repair, and the replica votes meanwhile.
+        // Prefer a peer's snapshot to a repair: it arrives sooner, and the replica can vote meanwhile.
         guard ledger.isOnlyMember else { return .rebuild(from: .peer(mayBeRepaired: mayBeRepaired), because: reason) }
         guard mayBeRepaired, let source = try tryRepair(log) else { throw .soleReplicaDamaged(reason, inReplica: start.directory) }
         return .rebuild(from: source, because: reason)
     }
 
-    /// Returns nil unless the table's intact rows are provably all of them, and the log continues them.
+    /// Copies the damaged table's intact rows. Returns nil unless they are provably complete, and the log can roll them forward.
     func tryRepair(generation: UInt64? = nil, _ log: borrowing Connection) throws(StorageError) -> TableVerdict.Source? {
         let generation = generation ?? acceptor.tableGeneration
         let path = ReplicaDirectory.tablePath(start.directory, generation: generation)
@@ -103,7 +103,7 @@ struct TableJudge {
         return try whyLogDoesNotContinue(proven.appliedUpTo, log) == nil ? .ownRows(copy, proven) : nil
     }
 
-    /// An unconfirmed snapshot is not used, since it may have the same damage as the table.
+    /// Returns the newest intact snapshot that the log continues. It must be quorum-confirmed, or it may share the table's damage.
     private func newestUsableSnapshot(_ log: borrowing Connection) throws(StorageError) -> SnapshotOffer? {
         let folder = ReplicaDirectory.snapshotsPath(start.directory)
         guard try fileSystem.names(in: start.directory).contains("snapshots") else { return nil }
@@ -128,7 +128,7 @@ struct TableJudge {
         }
     }
 
-    /// An intact state row counts, with or without the `-wal`, however damaged the rest of the table is.
+    /// Throws if the table is ahead of the log. Any intact state row shows that, with or without the `-wal`, even in a damaged table.
     private func requireLogReaches(_ table: TableExaminer) throws(StorageError) {
         for state in table.states where state.incarnation == expected.incarnation {
             try requireLogReaches(state.appliedUpTo, of: table.path)

@@ -10,7 +10,6 @@
 struct DiskReserve: Sendable {
     let byteCount: UInt64
 
-    /// Returns the path of the reserve file in a node's directory.
     static func path(in directory: String) -> String { directory + "/RESERVE" }
 
     var freeBytesToOpenDatabases: UInt64 { byteCount / 8 }

@@ -8,7 +8,7 @@ import Synchronization
 /// All replicas of a node share the file. Whether writes are accepted follows from the disk alone, so a restart does not change it.
 /// `DiskReserve` has the thresholds.
 struct FreeSpaceMonitor {
-    /// Keeps other replicas from seeing a reserve file whose creation is about to fail.
+    /// Held while the reserve file is created, so that other replicas don't see a file whose creation is about to fail.
     private static let reserveCreation = Mutex(())
 
     private let nodeDirectory: String
@@ -18,7 +18,6 @@ struct FreeSpaceMonitor {
     let snapshotSpaceAllocator: SnapshotSpaceAllocator
     private(set) var hasFreeSpace = true
 
-    /// Creates a monitor for the disk that holds the node's data directory.
     init(nodeDirectory: String, _ environment: StorageEnvironment) {
         self.nodeDirectory = nodeDirectory
         reserveFilePath = DiskReserve.path(in: nodeDirectory)
@@ -54,7 +53,7 @@ struct FreeSpaceMonitor {
         return nil
     }
 
-    /// If the disk refuses the file although it shows enough free space, a quota is used up, and nothing is free.
+    /// Recreates a missing reserve file if there is space, and returns the free bytes left. Returns 0 if a used-up quota prevents it.
     private func freeBytesAfterRecreatingReserve(_ free: UInt64) -> UInt64 {
         guard free >= reserve.freeBytesToRecreateReserve, fileSystem.fileIdentity(of: reserveFilePath) == nil else { return free }
         do throws(StorageError) {

@@ -38,7 +38,6 @@ struct SnapshotSpaceAllocator: Sendable {
     private let fileSystem: any StorageFileSystem
     private let registry: SnapshotRegistry
 
-    /// Creates an allocator for the disk that holds the node's data directory.
     init(nodeDirectory: String, _ environment: StorageEnvironment) {
         self.nodeDirectory = nodeDirectory
         reserve = environment.limits.diskReserve

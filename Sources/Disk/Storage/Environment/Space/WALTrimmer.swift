@@ -1,15 +1,15 @@
 import DecreeSQLite
 
-/// Lets the write-ahead logs (WALs) of a node's files take turns with the reserve of a full disk (ADR 10).
+/// Truncates a write-ahead log (WAL) on a full disk, so that all WALs of a node can share the space freed by the reserve file (ADR 10).
 ///
-/// A WAL keeps the disk space of its longest use, also that of a failed transaction. The WALs of many replicas would use up the reserve
-/// for good. So one that has grown beyond its share is emptied. Any other keeps its space, since another program might take what it frees.
+/// A WAL file keeps its largest size, even after a failed transaction, so the WALs of many replicas would use up the reserve for good. A
+/// WAL that has outgrown its share is therefore truncated. Other WALs keep their space, since another program might take it.
 struct WALTrimmer {
     private let walPath: String
     private let fileSystem: any StorageFileSystem
     private let reserve: DiskReserve
     private let replicas: WriteMemoryBudget
-    /// The WAL got so much space before the disk was full, and so not from the reserve.
+    /// The WAL's size before the disk became full. Only growth beyond this size counts against its share of the reserve.
     private var ownBytes: UInt64 = 0
 
     init(ofDatabase path: String, _ environment: StorageEnvironment) {
@@ -19,7 +19,7 @@ struct WALTrimmer {
         replicas = environment.writeMemoryBudget
     }
 
-    /// Notes the WAL's size while the disk has free space.
+    /// Records the WAL's current size as the baseline for `trimIfGrown`. Call it only while the disk has free space.
     mutating func recordOwnSpace() throws(StorageError) { ownBytes = try fileSystem.byteCount(of: walPath) ?? 0 }
 
     /// Empties the WAL if it holds more than its share of the reserve. If a reader prevents that, a later call tries again.

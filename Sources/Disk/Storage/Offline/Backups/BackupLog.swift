@@ -139,7 +139,7 @@ package final class BackupLog {
         return (found, nil)
     }
 
-    /// The size of the segment files.
+    /// The total size of the segment files in bytes, or 0 if the log is in a SQLite file.
     package func segmentByteCount() throws(StorageError) -> UInt64 { try segments?.byteCount() ?? 0 }
 
     /// A cheap check of the log: throws if a segment file, the first entry or the last entry is missing.

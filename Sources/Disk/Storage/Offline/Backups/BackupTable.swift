@@ -166,8 +166,8 @@ package struct BackupTable: Sendable {
 
     /// Rewrites the file with only its live rows. It needs as much disk space again for a while, and the caller syncs the file.
     ///
-    /// Sessions and finished commands keep their outcomes for retries, and those may hold values that are deleted by now. Only a table that a
-    /// log continues needs them.
+    /// With `keepingSessions` false, it also drops the outcomes that sessions and finished commands keep for retries, since those may hold
+    /// values that were deleted later. They are needed only if further log entries will be applied to the table.
     package func eraseDeletedValues(keepingSessions: Bool) throws(StorageError) {
         let compact = path + ".compact.part"
         try environment.fileSystem.delete(compact)

@@ -113,7 +113,7 @@ final class LogSegments {
         return all
     }
 
-    /// Only the first call looks at the files. It may count a rewritten segment twice.
+    /// Returns the total size of the segment files. Only the first call measures them, so a segment rewritten later may count twice.
     func byteCount() throws(StorageError) -> UInt64 {
         if let knownByteCount { return knownByteCount }
         var sum: UInt64 = 0

@@ -5,7 +5,7 @@ package import DecreeSQLite
 /// What `decree restore --salvage` takes from a damaged replica: the intact rows of its newest table, and the intact log entries after that
 /// table's slot. It works even without a ledger, and never changes the replica's files.
 package struct ReplicaSalvage {
-    /// The last slot that the salvage reaches, with the newest table and the intact entries after it.
+    /// The last slot that can be recovered from the newest table and the intact log entries that follow it.
     package let lastRecoverableSlot: Slot
     private let replicaDirectory: String
     /// The logs of this replica and of the others in its group, each with the slot up to which it is compacted.

@@ -14,7 +14,7 @@ package final class WriteHistoryDatabase {
 
         let slot: Slot
         let indexInLogEntry: Int
-        /// The position in the command's name. Nil if that has none.
+        /// The last number in the command's name, `SHARD:SLOT.POSITION`. Nil if its name is just `SHARD:SLOT`.
         let positionInName: Int?
         let stamp: Stamp
         let originNodeName: String?
@@ -40,8 +40,8 @@ package final class WriteHistoryDatabase {
     }
 
     private let path: String
-    /// The shard being added, and one rowid of `logged_keys` for each Redis database: the last one at that database's latest flush, or
-    /// before the shard's first row. The next `FLUSHDB` or `FLUSHALL` is listed as deleting the keys in the rows after it.
+    /// The shard being added, and for each Redis database the last rowid of `logged_keys` at its latest flush (or before the shard's first
+    /// row). The next `FLUSHDB` or `FLUSHALL` is listed as deleting the keys in all later rows.
     private var lastKeyRowIDsAtFlushCommand: (shard: String, lastRows: [Int64])?
 
     package init(path: String) throws(StorageError) {

@@ -3,8 +3,8 @@ import DecreeSQLite
 
 /// Reads a whole ledger and reports all damage, where opening it would stop at the first. It changes nothing.
 package enum LedgerVerification {
-    /// Verifies the ledger in the directory of a running replica (`DIR/shard`). The node has compared its files when it started, and could
-    /// change them between two reads.
+    /// Verifies the ledger in the directory of a running replica (`DIR/shard`). It does not cross-check the replica's files: the node did
+    /// that at startup, and could change them between two reads.
     package static func findings(inRunningReplica directory: String) -> [VerificationFinding] {
         let path = ReplicaDirectory.ledgerPath(directory)
         var findings: [VerificationFinding] = []

@@ -36,7 +36,7 @@ enum ReadOnlyAccess {
     ) throws(StorageError) -> Result? {
         let connection = try Connection(path: path, access: access, busyTimeout: Int32(Database.busyTimeoutMilliseconds))
         try connection.execute("BEGIN")
-        // A node takes a changed header for damage, in a table once the page sums show the change.
+        // Like a node, treat a changed file header as damage: always in a ledger, and in a table if it has page checksums.
         let isOfNode = kind == .ledger || FileLookup.mayExist(path + TableFiles.pageChecksumsFileSuffix)
         let version = try Schema.checkCompatibility(connection, kind, suspectsDamage: isOfNode)
         return version == 0 ? nil : try body(connection)

@@ -3,10 +3,10 @@ import DecreeReplica
 import DecreeSQLite
 import Glibc
 
-/// Reports what a start would do with a stopped replica's ledger and table, by asking the start's own `StartJudge`. It also reads the rows
-/// that a start leaves to the running replica, and changes nothing.
+/// Reports what startup would do with a stopped replica's ledger and table, using the same `StartJudge`. It also checks the rows that
+/// startup does not read, and changes no file.
 package enum StoppedReplicaVerification {
-    /// The caller holds the lock of the node's directory, so that the node can't start meanwhile.
+    /// Verifies the replica in `directory`. The caller must hold the lock of the node's directory, so that the node can't start meanwhile.
     package static func findings(in directory: String) -> [VerificationFinding] {
         let ledgerPath = ReplicaDirectory.ledgerPath(directory)
         let scratch = makeTemporaryDirectory()
@@ -25,14 +25,14 @@ package enum StoppedReplicaVerification {
         }
     }
 
-    /// Only a repair needs the directory. If it can't be made, that repair fails with the cause.
+    /// Creates a directory for trial repairs. A failure is ignored here: only a repair needs the directory, and then reports the cause.
     private static func makeTemporaryDirectory() -> String {
         var template = Array(((getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp") + "/decree-verify-XXXXXX").utf8CString)
         _ = mkdtemp(&template)
         return String(decoding: template.dropLast().map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
     }
 
-    /// A refusal names only the first damage, so this adds all damaged rows of the log.
+    /// Returns the findings for a replica that can't start. `error` names only the first damage, so this adds all damaged log rows.
     private static func findings(ofRefusal error: StorageError, in directory: String) -> [VerificationFinding] {
         let path = ReplicaDirectory.ledgerPath(directory)
         let refusal = VerificationFinding(.damaged, error.description.hasPrefix(path) ? path : directory, error.description, cause: error)

@@ -43,7 +43,7 @@ package struct StoredLog: Sendable {
         return damage
     }
 
-    /// Reads all rows of the ledger behind `connection`.
+    /// Scans the whole log through an open connection to the ledger, and returns the slots whose rows are damaged or missing.
     func damage(in connection: borrowing Connection) throws(StorageError) -> Damage {
         var damage = Damage()
         var next: Slot? = Slot(1)

@@ -1,6 +1,6 @@
 package import DecreeSQLite
 
-/// The `-shm` of a ledger or a table, as a tool finds it. SQLite trusts it, and would show older rows through a damaged one.
+/// Lets tools check the WAL index (`-shm`) of a ledger or a table. SQLite trusts that index, and returns outdated rows if it is damaged.
 package enum StoredLogIndex {
     /// Throws if the index does not match the file's `-wal`. SQLite rebuilds it only if no other program has the file open.
     package static func check(ofDatabase path: String, isNodeRunning: Bool) throws(StorageError) {
@@ -8,7 +8,7 @@ package enum StoredLogIndex {
         guard ReadOnlyAccess.hasWAL(path), try FileSystem().byteCount(of: path) ?? 0 > 0 else { return }
         let connection = try Connection(path: path, access: .readOnly, busyTimeout: Int32(Database.busyTimeoutMilliseconds))
         let verdict = try connection.auditLogIndex()
-        // A killed node has acknowledged no commit that its index lacks.
+        // A commit missing from the index matters only while the node runs. If it was killed, it never acknowledged that commit.
         guard verdict == .damaged || verdict == .lacksCommit && isNodeRunning else { return }
         let advice =
             isNodeRunning ? "ask again in a minute, or restart the node" : "end the programs that have the file open, and ask again"

@@ -122,7 +122,7 @@ package struct StoredReplica: Sendable {
             let connection = try Database.connect(path, .readOnly, busyTimeout: Int32(Database.readBusyTimeoutMilliseconds), vfs: nil)
             try connection.prepare("VACUUM INTO ?1").run(with: folder + path.dropFirst(directory.count))
         }
-        // The copy has all commits. Without a `-wal` it would look like a ledger that has lost some.
+        // Add an empty `-wal`. The copy has all commits, but without that file it would look like a ledger that has lost some.
         try FileSystem().write([], to: ReplicaDirectory.ledgerPath(folder) + "-wal", at: 0)
     }
 

@@ -13,7 +13,7 @@ extension StoredTable {
         if isIntact != true { try checkRows() }
     }
 
-    /// False proves no damage: the checksums may be missing, or have a commit that a crash has lost or a running node is just writing.
+    /// Whether all pages match their checksums. False does not prove damage: the checksums may be missing, or be one commit ahead.
     private func matchesPageChecksums(_ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard try SuspectMarker(ofTable: path, FileSystem()).readReason() == nil else { return false }
         let frames = try WriteAheadLog(path: path + "-wal", FileSystem()).committedFrames

@@ -39,7 +39,7 @@ enum LogRow {
         decodeEntry(payload: row.bytes(5)) { row.unsigned($0) }
     }
 
-    /// `number` returns the integer in one of `columns`, by its index.
+    /// Decodes an entry, or returns nil if it fails its checksum. `number` returns the integer at the given index of `columns`.
     static func decodeEntry(payload: [UInt8], number: (Int32) -> UInt64) -> SlottedEntry? {
         let slot = Slot(number(0))
         guard let node = UInt16(exactly: number(2)), let kind = UInt8(exactly: number(4)),

@@ -127,14 +127,14 @@ struct AppliedTable: ~Copyable {
         if isIdle { nonRowState.rowsHashHistory.freeOldStringVersions(isIdle: true) }
     }
 
-    /// Returns a scan that the caller has to run, if look-ups have lacked hints for long enough.
+    /// Returns a scan of the key index to fill `RowIDHints`, if enough look-ups have lacked a row id hint. The caller has to run it.
     func claimHintScan() -> HintScan? {
         guard rows.rowCache.rowIDHints.claimScan(keyCount: rows.count) else { return nil }
         return HintScan(
             path: path, vfs: rows.fileReader.vfs, checksums: rows.fileReader.checksums, layoutNumber: rows.rowCache.rowIDHints.layoutNumber)
     }
 
-    /// Returns false if the scan is of no use any more.
+    /// Stores the row id hints that `scan` has found. Returns false if the table's file or the hints' layout has changed since it began.
     func tryRemembering(_ hints: [HintScan.Hint], from scan: HintScan) -> Bool {
         guard scan.path == path, scan.layoutNumber == rows.rowCache.rowIDHints.layoutNumber else { return false }
         rows.rowCache.rowIDHints.remember(hints)
@@ -194,7 +194,7 @@ struct AppliedTable: ~Copyable {
         !isPausedForSnapshotInstall && backlog.mayAnswerBeforeQueuedWork(query, at: point, applied: appliedUpTo)
     }
 
-    /// Only tools that replay the log use this.
+    /// Reports all further changes to `tracer`. Only tools that replay the log use this.
     mutating func attachTracer(_ tracer: ReplayTracer) throws(StorageError) {
         rows.setChangeTracking(true)
         rows.isTraced = true
@@ -261,7 +261,7 @@ struct AppliedTable: ~Copyable {
         return read(&self)
     }
 
-    /// Whether the last read on a caller's thread has left a page for the table's thread to wait for. It says so once.
+    /// Returns and clears the flag that the last inline read gave up because a page was still being read from the disk.
     mutating func takeInlineReadMissedPage() -> Bool { exchange(&rows.didInlineReadMissPage, with: false) }
 
     /// Whether a SQLite read transaction is open. Reads on the event loop leave it open for the next ones, which saves each of them two
@@ -322,14 +322,14 @@ struct AppliedTable: ~Copyable {
             loads = rows.startDiskReads(job.keysToPrefetch).map { .row($0) }
         case .apply(let first):
             if first.last?.slot ?? .none > diskReadsStartedUpTo { loads = requestRows(of: first, followedBy: works).map { .row($0) } }
-            // The elements come second, since their look-ups need the rows.
+            // Request collection elements only once all rows are in memory, since looking them up needs the rows.
             if loads.isEmpty, elementPrefetch.hasEntries { loads = elementPrefetch.requestElements(from: rows, nonRowState.machine) }
         default: return
         }
         if !loads.isEmpty { backlog.threadYield = TableBacklog.ThreadYield(loadsAwaitingDisk: loads) }
     }
 
-    /// Returns the keys whose rows have not arrived yet.
+    /// Starts disk reads for the rows that `first` and the queued entries write. Returns the keys whose rows have not arrived yet.
     private mutating func requestRows(of first: [SlottedEntry], followedBy works: ArraySlice<TableWork>) -> [HashedKey] {
         guard first.commandCount <= Self.inlineCommandsMax || rows.fileReader.admitPrefetchIfRecentlyUsed() else { return [] }
         var entries = first

@@ -29,7 +29,7 @@ final class ApplyEventRecorder {
     /// show them.
     var refusedCommands: [RefusedCommandTable.Row] = []
 
-    /// Only offline tools that replay a log set these two: to trace changes, and to learn of refused commands.
+    /// Observers of applied changes and of refused commands. Only offline tools that replay a log set them.
     var tracer: ReplayTracer?
     var onRefusedCommands: ((Slot, RefusedCommands) -> Void)?
 

@@ -5,16 +5,16 @@ import DecreeRows
 import DecreeSQLite
 import DecreeShardState
 
-/// Asks the disk for the elements that the next entries' writes to large collections need, for all of them together. Otherwise the table
-/// would wait for each page in turn, under its lock. Only a write knows which elements it needs, so each is rehearsed without waiting.
+/// Prefetches from the disk, in parallel, the elements that upcoming writes to large collections need. Otherwise the table would wait for
+/// each page in turn, under its lock. To find those elements, each write is *rehearsed*: dry-run with non-blocking reads.
 ///
-/// That doubles a write's cost. So while the pages are found in memory, only one write of a batch of entries is rehearsed, as a sample.
+/// A dry run doubles a write's cost. So while all pages are found in memory, only one write per batch of entries is rehearsed, as a sample.
 struct ElementPrefetch {
-    /// Batches of fewer commands are sampled only now and then, since waiting for so few is no long pause.
+    /// At most one write is dry-run per this many commands while no page is missing. Waiting for the disk for fewer is only a short pause.
     private static let commandsPerSample: Int = 8
-    /// After a page was missing, all writes of this many further batches are rehearsed.
+    /// After a page was missing from memory, all writes of this many further batches of entries are dry-run, and not just a sample.
     private static let batchesAfterMiss: Int = 64
-    /// Enough to look up a few elements. A longer write goes in steps, between which others are served.
+    /// The work limit of a dry run, enough to look up a few elements. A longer write is applied in steps, which let other work run.
     private static let rehearsalWorkMax: Int = 2000
     private static let writesPerTransactionMax: Int = 128
 
@@ -24,7 +24,7 @@ struct ElementPrefetch {
 
     var hasEntries: Bool { !entries.isEmpty }
 
-    /// Takes the next batch, whose rows may include collections.
+    /// Keeps these entries for the next `requestElements`, if pages were missing recently or another sample is due.
     mutating func consider(_ batch: [SlottedEntry]) {
         commandsSinceSample += batch.commandCount
         guard batchesToRehearseWhole > 0 || commandsSinceSample >= Self.commandsPerSample else { return }
@@ -32,7 +32,7 @@ struct ElementPrefetch {
         entries = batch
     }
 
-    /// Starts the disk reads for the batch that was taken last, and returns those that have not ended.
+    /// Starts disk reads for the elements that the entries kept by `consider` need. Returns the reads that are still in flight.
     mutating func requestElements(from rows: OverlaidRows, _ machine: StateMachine) -> [TableBacklog.DiskLoad] {
         var loads: [TableBacklog.DiskLoad] = []
         batchesToRehearseWhole = max(0, batchesToRehearseWhole - 1)
@@ -42,7 +42,7 @@ struct ElementPrefetch {
             slotted.entry.forFirstKeyOfEachCommand {
                 hasLargeCollection = hasLargeCollection || rows.hasLargeCollectionInMemory(of: Key($0))
             }
-            // An idle table has closed its file, and a rehearsal can't open it.
+            // Open the file first, since an idle table has closed it and a non-blocking dry run can't open it.
             guard hasLargeCollection, (try? rows.fileReader.open()) != nil else { continue }
             for write in Self.writes(in: slotted.entry) where write.code.isCollection {
                 if Self.pendingOffset(of: write, in: rows, machine) != nil {
@@ -55,7 +55,7 @@ struct ElementPrefetch {
         return loads
     }
 
-    /// Rehearses the write without waiting for the disk. Returns the file offset of the page that it lacks, or nil if it lacks none.
+    /// Dry-runs the write without waiting for the disk. Returns the file offset of the first page that is not in memory, or nil.
     static func pendingOffset(of write: AnyWrite, in rows: OverlaidRows, _ machine: StateMachine) -> Int64? {
         rows.fileReader.enterNonblockingMode(pagesMax: DiskPollBackoff.nonblockingPagesPerReadMax)
         machine.rehearse(write, over: rows, workMax: rehearsalWorkMax)

@@ -2,8 +2,8 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Builds the `KeyExpiryReport` reports with which a table tells its replica which keys have expired, when the next will, and whether the clock
-/// by which keys expire has jumped. It remembers the last report, so that it reports only what has changed.
+/// Builds the `KeyExpiryReport` with which a table tells its replica which keys have expired, when the next will, and whether the clock by
+/// which keys expire has jumped. It remembers the last report, so that it reports only what has changed.
 struct ExpiryReporter {
     /// The limit on `lockedExpiredKeys`. Beyond it they are not tracked one by one, and the search for expired keys starts over on all
     /// rows.

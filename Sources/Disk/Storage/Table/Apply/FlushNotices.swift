@@ -1,7 +1,7 @@
 package import DecreePaxos
 
-/// Words the log lines that tell an operator how to get the keys of a `FLUSHALL` or `FLUSHDB` back. An accident is rare, but an
-/// application's tests flush thousands of times, so only the first few flushes of a period get a line.
+/// Builds the rate-limited log messages that tell an operator how to restore the keys after a `FLUSHALL` or `FLUSHDB`. Only the first few
+/// flushes of a period get one: accidents are rare, but an application's tests flush thousands of times.
 package struct FlushNotices {
     private static let linesPerPeriod = 3
     private static let periodMinutes: UInt64 = 10
@@ -11,11 +11,11 @@ package struct FlushNotices {
 
     package init() {}
 
-    /// Counts a flush, and returns its line. Nil if the period has had its lines.
+    /// Counts a `FLUSHALL` or `FLUSHDB`, and returns the message to log, or nil if this period's limit is reached.
     ///
-    /// The line urges speed, since a node's own directory can't be restored to the slot once its log is compacted beyond its snapshots.
+    /// The message urges speed, since a node's own directory can't be restored to the slot once its log is compacted beyond its snapshots.
     package mutating func record(in shard: String, at slot: Slot, unixMilliseconds now: UInt64) -> String? {
-        // A clock that was set back begins a period too.
+        // Begin a new period if the last one is over, or if the clock was set back.
         if periodStartMilliseconds.map({ now < $0 || now - $0 >= Self.periodMinutes * 60_000 }) ?? true {
             periodStartMilliseconds = now
             flushesInPeriod = 0

@@ -9,7 +9,7 @@ struct TableBacklog {
     /// A pause before the first queued request, in which the table releases its thread and its lock, mostly to wait for the disk. Meanwhile
     /// a new read can be answered ahead of the queue, if no queued entry changes its keys.
     struct ThreadYield {
-        /// What the disk is still reading. If there is nothing, the table has paused only to let other work use its thread.
+        /// The rows and elements that are still being read from the disk. If empty, the table has paused only to let other work run.
         var loadsAwaitingDisk: [DiskLoad] = []
         var diskPollBackoff = DiskPollBackoff()
         var isDiskPollScheduled = false

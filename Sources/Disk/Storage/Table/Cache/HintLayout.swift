@@ -1,11 +1,11 @@
-/// How many slots `RowIDHints` has, and how it divides the bits of a slot between a row id and a *fingerprint*, the low bits of a key's hash.
+/// The size of the hash table in `RowIDHints`, and how each slot's bits are split between a row id and a fingerprint of the key's hash.
 package struct HintLayout: Hashable {
-    /// The table's size, and the memory that its hints may take.
+    /// The inputs from which a layout is chosen: the table's key count and largest row id, and the memory limits for its hints.
     package struct Demand {
         let keyCount: UInt64
         let largestID: UInt64
         let bytesMax: Int
-        /// The higher limit for a layout that holds all keys. Only then does the index of keys leave the kernel's cache to the rows.
+        /// A higher memory limit that applies if every key gets a hint. Only then can the kernel cache rows instead of the key index.
         let bytesMaxForAllKeys: Int
 
         package init(keyCount: UInt64, largestID: UInt64, bytesMax: Int, bytesMaxForAllKeys: Int) {
@@ -16,9 +16,9 @@ package struct HintLayout: Hashable {
 
     static let none = HintLayout(slotCount: 0, slotBytes: 8, idBits: 0, holdsAllKeys: false)
 
-    /// With the fewest bits, about one look-up of an absent key in twenty reads another key's row.
+    /// The preferred and the minimum fingerprint width. At the minimum, about one look-up of an absent key in twenty reads a wrong row.
     private static let fingerprintBits: (ample: Int, fewest: Int) = (16, 9)
-    /// A damaged count must not overflow the arithmetic here.
+    /// A cap on the key count and the row id, so that a damaged value from the file can't overflow the arithmetic here.
     private static let countMax: UInt64 = 1 << 46
 
     let slotCount: Int

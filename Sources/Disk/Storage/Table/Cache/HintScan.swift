@@ -1,15 +1,15 @@
 import DecreeRows
 package import DecreeSQLite
 
-/// Reads the index of keys in the background, so that each key gets a hint (`RowIDHints`) before its first look-up. Each step opens the file
-/// anew, so a scan holds up no checkpoint, and no closing or replacing of the file.
+/// Scans the index of keys in the background, to put each key's row id into `RowIDHints` before its first look-up. Each step opens the file
+/// anew, so that a scan never blocks a checkpoint, or the closing or replacing of the file.
 package struct HintScan: Sendable {
     package struct Hint: Sendable {
         package let keyHash: UInt32
         package let rowID: UInt64
     }
 
-    /// The long reads of the shard wait for one step.
+    /// How much of the index one step reads. It is small, since the shard's long reads use the same thread and wait meanwhile.
     private static let stepBytesMax: Int = 512 << 10
     private static let bytesBesideKey: Int = 12
     private static let pageCacheBytes: Int = 256 << 10
@@ -17,9 +17,9 @@ package struct HintScan: Sendable {
     let path: String
     let vfs: String?
     let checksums: PageChecksums?
-    /// Names the `HintLayout` that the scan fills.
+    /// The `layoutNumber` of the `RowIDHints` when the scan began. If that number changes, the scan is abandoned.
     let layoutNumber: Int
-    /// Nil at the end.
+    /// The key at which the next step begins. Nil once the scan has ended.
     private var nextKey: Key? = []
 
     package init(path: String, vfs: String?, checksums: PageChecksums?, layoutNumber: Int) {
@@ -46,7 +46,7 @@ package struct HintScan: Sendable {
             hints.append(Hint(keyHash: HashedKey.hash(of: key), rowID: id))
             return true
         }
-        // A damaged index must not lead in circles.
+        // Continue only at a higher key, so that a damaged index can't cause an endless loop.
         nextKey = next.flatMap { first.precedes($0) ? $0 : nil }
         return hints
     }

@@ -5,9 +5,9 @@
 /// Hints come from rows that leave the cache, and from a `HintScan`. A hint has only a few bits of its hash, so another `HintLayout` begins
 /// empty.
 package struct RowIDHints {
-    /// A hint lies in one of so many slots, from the one that its hash names.
+    /// The length of a linear probe: a hint is stored in one of this many slots, starting at the one that its hash selects.
     private static let slotsSearched: Int = 32
-    /// A page of the index has about this many keys. A scan is due once look-ups have read as many pages of it as the scan would.
+    /// The estimated keys per page of the key index. A scan is due once look-ups have read as many index pages as the scan would.
     private static let keysPerIndexPage: UInt64 = 128
     private static let lookUpsBeforeScanMin: UInt64 = 1024
     private static let hintsPrefetched: Int = 8
@@ -15,16 +15,16 @@ package struct RowIDHints {
     private var layout: HintLayout = .none
     /// The slots, which are allocated at the first hint. A slot has the id in its low bits and the fingerprint above them, or is 0.
     private var storage: [UInt8] = []
-    /// How many rows were found only through the index. Nil once a scan has begun.
+    /// How many look-ups had no valid hint, and had to search the key index. Nil once a scan has begun.
     private var lookUpsWithoutHint: UInt64? = 0
-    /// Counts the layouts, so that a scan for an earlier one ends.
+    /// Incremented whenever the layout changes, so that a `HintScan` for an earlier layout is abandoned.
     package private(set) var layoutNumber: Int = 0
 
     package init() {}
 
     package var byteCount: Int { storage.count }
 
-    /// Takes another layout if the present one no longer suits the table or the memory.
+    /// Switches to a new layout, and drops all hints, if the current one no longer suits the table's size or the memory limit.
     package mutating func adapt(to demand: HintLayout.Demand) {
         guard let next = layout.replacement(for: demand) else { return }
         (layout, storage, lookUpsWithoutHint) = (next, [], 0)
@@ -48,14 +48,14 @@ package struct RowIDHints {
         }
     }
 
-    /// Frees the slot of a removed row. Otherwise keys that come and go would crowd out those that stay.
+    /// Removes the hint of a deleted row. Otherwise short-lived keys would crowd out the hints of long-lived ones.
     package mutating func forget(_ id: UInt64, of hash: UInt32) {
         if let slot = search(for: hash).matching, self[slot] & layout.idMask == id { self[slot] = 0 }
     }
 
     package mutating func countLookUpWithoutHint() { lookUpsWithoutHint? += 1 }
 
-    /// Returns true at most once for a layout that holds all keys. The caller then has to start a scan.
+    /// Returns whether the caller has to start a `HintScan` now. That is true at most once per layout, if it can hold all keys.
     package mutating func claimScan(keyCount: UInt64) -> Bool {
         guard layout.holdsAllKeys, let lookUps = lookUpsWithoutHint,
             lookUps >= max(keyCount / Self.keysPerIndexPage, Self.lookUpsBeforeScanMin)
@@ -64,7 +64,7 @@ package struct RowIDHints {
         return true
     }
 
-    /// Returns the first of a hash's slots that has its fingerprint. If there is none, it may return the first free one.
+    /// Probes the slots for `hash`. Returns the first one with a matching fingerprint, or else the first free one, if any.
     private func search(for hash: UInt32) -> (matching: Int?, free: Int?) {
         guard !storage.isEmpty else { return (nil, nil) }
         let (first, slotBytes, slotMask) = (layout.firstSlot(of: hash), layout.slotBytes, layout.slotMask)

@@ -36,7 +36,7 @@ struct ChecksumFile: PageChecksumStore {
         appendPosition = try append(.allPageChecksums(checksums))
     }
 
-    /// Empty if the table has no such file.
+    /// Reads the whole `-sums` file of a table. The result is empty if there is no such file.
     static func bytes(ofTable tablePath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> [UInt8] {
         let path = tablePath + TableFiles.pageChecksumsFileSuffix
         guard let byteCount = try fileSystem.byteCount(of: path) else { return [] }

@@ -68,7 +68,7 @@ struct ChecksumHistory {
             walFramesSinceCheckpoint: happened.reduce(0) { $0 + $1.writtenPages.count })
     }
 
-    /// Whether the file by itself may have this version of a page: that of the last checkpoint, or a later one that a checkpoint has copied.
+    /// Whether the main file, without its `-wal`, may hold this version of a page: that of the last checkpoint, or of a later commit.
     func mayBeInFile(checksum: UInt32, page: Int) -> Bool {
         page > checkpointChecksums.count || matchesCheckpoint(checksum: checksum, page: page)
             || commitsSinceCheckpoint.contains { $0.writtenPages.contains(PageVersion(page: UInt32(page), checksum: checksum)) }

@@ -8,7 +8,7 @@ struct PageChecksumLoader {
     enum Origin: Sendable {
         /// The `-sums` file has them.
         case stored(ChecksumHistory.RecoveredState)
-        /// They are computed anew, since all rows were checked. `doubt` says why, unless that is no news.
+        /// The checksums have to be recomputed, now that all rows were found intact. `doubt` is the reason to log, if there is one.
         case checkedRows(doubt: String?)
     }
 
@@ -63,11 +63,11 @@ struct PageChecksumLoader {
     }
 
     private func recompute(_ log: WriteAheadLog, _ noticed: (String) -> Void) throws(StorageError) -> PageChecksums {
-        // The check has read the write-ahead log itself, and a shell may have kept an index that lacks its last commit.
+        // Make SQLite rebuild the WAL index. An open `sqlite3` shell may have kept one that lacks the last commit that was checked.
         try ReplicaDirectory.invalidateWALIndex(of: tablePath, fileSystem)
         let connection = try Database.connect(
             tablePath, .readWrite, busyTimeout: Int32(Database.openBusyTimeoutMilliseconds), vfs: environment.vfs)
-        // The frames below have to stay in the write-ahead log.
+        // Don't checkpoint when this connection closes, since the frames recorded below must stay in the write-ahead log.
         try connection.skipCheckpointAtClosing()
         let hasChanged = try Self.normalizeSchema(connection, version: Schema.checkCompatibility(connection, .table), noticed)
         let written = hasChanged ? try WriteAheadLog(path: tablePath + "-wal", fileSystem).frames : log.frames

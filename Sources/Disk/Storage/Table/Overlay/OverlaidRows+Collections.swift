@@ -60,7 +60,8 @@ extension OverlaidRows {
 
     func expectToRead(elementCount: UInt64) throws(TooMuchWork) { try costMeter.expectReadCost(Int(clamping: elementCount)) }
 
-    /// Only a view does it, since other reads have a cache to use and a time slice to keep to. Changes in memory would have to be merged in.
+    /// Passes the range's elements to `body` straight from the file, or returns false. Only a `TableView` with no unwritten changes to the
+    /// collection does this. Other reads must use the cache and keep to their time slice.
     func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool {
         guard isView, !range.isEmpty, !isEntirelyInMemory(collection), elementChangesInMemory(of: collection).isEmpty else { return false }
         try fileReader.statementsForLookUp().forEachElement(in: range, of: collection, limit: .max, body)

@@ -14,7 +14,8 @@ extension OverlaidRows {
         return try mergedKeys(after: id, limit: limit, onlyIn: database)
     }
 
-    /// Whether the result is nil depends only on the rows that exist, and not on which of them the file has. So all replicas agree on it.
+    /// Returns the keys with this prefix, or nil if they exceed `limit` or the size limit of `KeysWithPrefix`. That does not depend on
+    /// which rows are in the file yet, so all replicas agree on it.
     func keys(withPrefix prefix: Bytes, limit: Int) throws -> [Key]? {
         var found = KeysWithPrefix(limit: limit)
         for layer in changeLayers {

@@ -54,7 +54,7 @@ struct OverlaidRows: Rows {
     let fileReader: FileReader
     let rowCache: RowCache
     let elementCache: ElementCache
-    /// A quarter of the table's share of cache memory.
+    /// The base size from which `resizeCaches` derives each cache's limit: a quarter of the table's share of cache memory.
     private var bytesPerCache: Int
     /// Whether these are the rows of a `TableView`, which has no caches.
     let isView: Bool
@@ -62,7 +62,7 @@ struct OverlaidRows: Rows {
     /// elements that it replaces.
     var isRunningQueryOrJob: Bool = false
     var pagesPerInlineReadMax: Int = 0
-    /// Whether the last read on a caller's thread gave up for a page that is on its way from the disk.
+    /// Whether the last inline read gave up because a page was still being read from the disk.
     var didInlineReadMissPage: Bool = false
     var isTraced: Bool = false
     let costMeter = CPUCostMeter()
@@ -83,9 +83,9 @@ struct OverlaidRows: Rows {
         if !isView { adaptHints() }
     }
 
-    /// Divides three times `byteCount` among the hints and the caches of pages, rows and elements. Hints replace most reads of the index of
-    /// keys, so they first take the memory that the page cache would use for that index. Rows and elements are entitled to half of the rest
-    /// each. What one leaves unused goes to the other, except for a margin that lets the first one grow again.
+    /// Divides three times `byteCount` among the row id hints and the caches of pages, rows and elements. Hints replace most reads of the
+    /// key index, so their memory comes out of the page cache first. Rows and elements each get half of the rest. What one of the two
+    /// leaves unused goes to the other, except for a margin that lets it grow again.
     mutating func resizeCaches(byteCount: Int) throws(StorageError) {
         bytesPerCache = byteCount
         adaptHints()
@@ -283,7 +283,7 @@ struct OverlaidRows: Rows {
         return true
     }
 
-    /// Whether memory shows that the key has a collection of more than one page or so. Loading its row does not bring all its elements.
+    /// Whether the key's row is in memory, and is a collection that probably spans several pages. Loading the row loads only the first.
     func hasLargeCollectionInMemory(of key: Key) -> Bool {
         guard case .known(let row?) = lookUpInMemory(HashedKey(key)), row.kind != nil, let collection = try? collection(in: row.header)
         else { return false }

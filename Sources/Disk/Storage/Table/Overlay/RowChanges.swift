@@ -18,7 +18,7 @@ struct RowChanges: Sendable {
     private var changeByKey = KeyMap<RowChange>()
     /// The rows that were created, ascending by id. Some may have been removed again.
     private(set) var createdRows: [(id: UInt64, key: [UInt8])] = []
-    /// The same for each database but the first, as in the file's index of databases.
+    /// The created rows of each Redis database except database 0, which the file's index of databases leaves out too.
     private var createdRowsByDatabase: [DecreeRows.Database: [(id: UInt64, key: Key)]] = [:]
     /// The memory that these changes take. The size of the log entries is no substitute, since a short entry may change a long value.
     var memoryBytes: Int { rowBytes + elementBytes }
@@ -44,7 +44,6 @@ struct RowChanges: Sendable {
     let largestRowIDBeforeChanges: UInt64
     /// Whether these changes begin by removing all earlier rows.
     let clearsAllRows: Bool
-    /// Whether any row written here has an expiry time.
     private(set) var hasExpiringRows = false
     /// How many rows have lost their TTLs. Each of them also changes the file's index of expiry times.
     var removedTTLCount = 0
@@ -111,7 +110,7 @@ struct RowChanges: Sendable {
         zip(changeByKey.keys, changeByKey.values).lazy.compactMap { key, change in change.row.map { (key, $0) } }
     }
 
-    /// Returns the created rows with ids above `id`. They are those of `database`, which is not the first, or of all databases if it is nil.
+    /// Returns the created rows with ids above `id`: those of `database`, which must not be database 0, or of all databases if it is nil.
     func createdRows(after id: UInt64, onlyIn database: DecreeRows.Database?) -> ArraySlice<(id: UInt64, key: Key)> {
         let rows = database.map { createdRowsByDatabase[$0] ?? [] } ?? createdRows
         var low = 0

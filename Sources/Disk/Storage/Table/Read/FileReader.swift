@@ -13,7 +13,7 @@ final class FileReader {
     let checksums: PageChecksums?
     private var prefetchesSinceLastLookUp = 0
     private var openStatements: ReadStatements?
-    /// An I/O error is kept for the next look-up, since a read-ahead ignores errors.
+    /// The I/O error from opening the file. It is kept for the next look-up to throw, since a read-ahead ignores errors.
     private var openingFailure: StorageError?
     private var pageCacheBytes = 16 << 20
     /// The table's state when this reader last closed the file. On reopening, the file must not be older than that.

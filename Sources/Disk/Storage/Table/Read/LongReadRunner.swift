@@ -8,7 +8,7 @@ import Synchronization
 /// Answers the reads that are too long for the table's thread, one after the other, on an executor of its own. Each read sees the rows
 /// through a `TableView`.
 final class LongReadRunner: Sendable {
-    /// Gets the error if the rows could not be read, and otherwise nil.
+    /// Called when a read has ended: with the error if the rows could not be read, and otherwise with nil.
     typealias Completion = @Sendable (StorageError?) -> Void
 
     private struct Work: Sendable {
@@ -29,7 +29,7 @@ final class LongReadRunner: Sendable {
 
     func close() { isClosed.store(true, ordering: .relaxed) }
 
-    /// Answers a read in the log, after the earlier ones.
+    /// Queues a long read that came through the Paxos log, behind all earlier reads.
     func answer(_ logged: LongReadViews.ReadOnView, done: @escaping Completion) {
         let work = Work(
             path: logged.view.path, answer: { .readThroughLogAnswered(AppliedCommand(logged.read.command.id, late: try logged.outcome())) },
@@ -38,7 +38,7 @@ final class LongReadRunner: Sendable {
         executor.enqueue { [self] in answerNext() }
     }
 
-    /// Answers a query ahead of the waiting reads in the log. The replica has only one such query at a time, so the two kinds take turns.
+    /// Queues a query ahead of the reads from the Paxos log. The replica sends one such query at a time, so the two kinds alternate.
     func answer(_ query: Query, at time: ReadTime, _ machine: StateMachine, on view: TableView, done: @escaping Completion) {
         let work = Work(
             path: view.path, answer: { .longReadAnswered(try view.read { try $0.answer(query, at: time, machine) }) }, done: done)

@@ -117,7 +117,7 @@ final class ReadStatements {
         return found
     }
 
-    /// Verifies each element's checksum before `body` sees it.
+    /// Passes the range's elements to `body` without copying them, until it returns false. It verifies each checksum first.
     func forEachElement(in range: ElementRange, of collection: UInt64, limit: Int, _ body: InPlaceElementVisitor) throws(StorageError) {
         try range.isReversed
             ? forEachElement(selectElementsReversed, range, collection, limit, body)

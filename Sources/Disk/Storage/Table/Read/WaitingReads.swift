@@ -67,7 +67,7 @@ final class CPUCostMeter {
         if costUnits > costUnitsMax { throw TooMuchWork() }
     }
 
-    /// Throws if `addReadCost` would, and adds nothing.
+    /// Throws if adding `work` would exceed `costUnitsMax`. Unlike `addReadCost`, it does not add the cost.
     func expectReadCost(_ work: Int) throws(TooMuchWork) {
         if costUnitsMax < .max, work > costUnitsMax - costUnits { throw TooMuchWork() }
     }

@@ -7,9 +7,9 @@ package struct CommandOrigin {
     package let slot: Slot
     package let stamp: Stamp
     package let session: SessionID
-    /// Which of several clients' commands in that entry it is. Nil if the entry is one command or one transaction.
+    /// The command's index within a log entry that holds several clients' commands. Nil if the entry is one command or one transaction.
     package var position: Int?
-    /// Set for a part of a cross-shard transaction.
+    /// The id of the cross-shard transaction that the command belongs to, if any.
     package let transaction: TransactionID?
 
     package init(slot: Slot, stamp: Stamp, of command: SessionCommand?) {

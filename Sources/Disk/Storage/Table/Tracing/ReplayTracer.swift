@@ -10,8 +10,8 @@ package struct TracedChanges {
     package let removesAllKeys: Bool
 }
 
-/// Follows a table while a tool replays a log on it, and knows which command each change belongs to. It observes the rows that the state
-/// machine writes, so it needs no knowledge of individual commands. Its subclasses report what they are interested in.
+/// The base class for tracers, which observe a table while a tool replays a log on it. It attributes each change to the command that caused
+/// it. It sees the rows that the state machine writes, so it needs no knowledge of individual commands.
 package class ReplayTracer {
     /// The keys that the shard serves at the moment. While a key moves, two shards have its row.
     package private(set) var transfers = KeyTransfers()
@@ -22,10 +22,10 @@ package class ReplayTracer {
     private var prepareByTransaction: [TransactionID: CommandOrigin] = [:]
     private var lastWrite: (slot: Slot, position: Int?) = (.none, nil)
 
-    /// It comes each time that the table is opened.
+    /// Called each time that the table is opened, before any entry is applied.
     func attach(to machine: StateMachine, _ rows: OverlaidRows) throws { transfers = machine.transfers }
 
-    /// The origin of the write that the command at `slot` is doing. A command from before the log keeps its slot, and has no session.
+    /// Returns the origin of the command that is writing for `slot`. If it began before the replayed log, only its slot is known.
     final func origin(ofWriteAt slot: Slot) -> CommandOrigin {
         var origin =
             originsBySlot[slot]
@@ -49,10 +49,10 @@ package class ReplayTracer {
         lastWrite = (slot, position)
     }
 
-    /// With `isLast` the write is complete.
+    /// Called after each step of a write. `isLast` means that the write is complete.
     func didApplyWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, isRefused: Bool, _ rows: inout OverlaidRows) throws {}
 
-    /// A write that is complete within its own entry has had no `didApplyWrite`. A subclass reports it, and then calls this.
+    /// Called after each entry. A write that completes within its own entry gets no `didApplyWrite`, so an override reports it first.
     func didApply(_ mutation: Mutation, _ outcome: Outcome, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows) throws {
         if case .failed(.deferred) = outcome { originsBySlot[currentEntry.slot] = originsBySlot[currentEntry.slot] ?? currentEntry }
         if !originsBySlot.isEmpty, machine.deferred.isIdle { originsBySlot = [:] }

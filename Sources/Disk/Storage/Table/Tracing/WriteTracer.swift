@@ -3,29 +3,29 @@ package import DecreePaxos
 package import DecreeRows
 package import DecreeShardState
 
-/// A client's write or transaction, or a clock reset, as a replay carries it out.
+/// A client's write or transaction, or a clock reset, as it is observed during the replay of a log.
 package struct TracedWrite {
     package let mutation: Mutation
     package let origin: CommandOrigin
-    /// The slot under which the state machine runs the command. No other command that has begun has the same.
+    /// The slot that identifies the command while the state machine runs it. It is unique among the running commands.
     package let runsAt: Slot
-    /// Known only after its last step.
+    /// Whether the write was refused, and so had no effect. This is set only after its last step.
     package fileprivate(set) var isRefused = false
 }
 
 package protocol WriteObserver: AnyObject {
-    /// Comes before the write's first step. `rows` makes a copy, so it is asked only where needed.
+    /// Called before the write's first step. Calling `rows` makes a copy of the rows, so do that only if they are needed.
     func willWrite(_ write: TracedWrite, in transfers: KeyTransfers, rows: () -> any ReadableRows) throws
-    /// Comes after each step, also if the write was refused. With `isLast` it is over.
+    /// Called after each step of the write, even if it was refused. `isLast` means that the write has ended.
     func didWrite(_ write: TracedWrite, _ changes: TracedChanges, isLast: Bool, in transfers: KeyTransfers, rows: () -> any ReadableRows)
         throws
 }
 
-/// Reports all writes in the order of their effects, with the rows before and after each. The removal of expired keys is no write, and neither
-/// is the move of a key to another shard.
+/// Reports all writes in the order in which they take effect, with the rows before and after each. It does not report the removal of
+/// expired keys, or the move of a key to another shard.
 package final class WriteTracer: ReplayTracer {
     private let observer: any WriteObserver
-    /// The writes that have begun, and are not over.
+    /// The slots of the writes that have begun and not yet ended.
     private var running: Set<Slot> = []
 
     package init(_ observer: any WriteObserver) { self.observer = observer }

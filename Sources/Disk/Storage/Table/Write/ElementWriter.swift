@@ -59,7 +59,7 @@ struct ElementWriter: ~Copyable {
         }
     }
 
-    /// Returns false, and changes nothing, if the element has a much longer value (`OverwriteInPlace`).
+    /// Inserts or updates an element. Returns false, and changes nothing, if its old value is much longer (`OverwriteInPlace`).
     private borrowing func tryUpserting(_ inline: Bytes, _ longValueID: Int64?, _ checksum: UInt64, at place: Bytes, of collection: UInt64)
         throws(StorageError) -> Bool
     {

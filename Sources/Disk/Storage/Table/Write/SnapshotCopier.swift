@@ -24,7 +24,7 @@ struct SnapshotCopier: ~Copyable {
     }
 
     enum StepResult: Sendable {
-        /// With `isBehind`, the next step should follow before the writer's other work.
+        /// More pages remain. `isBehind` means that the copy lags, so its next step should precede the writer's other work.
         case hasMorePages(isBehind: Bool)
         case needsBatchWriteBeforeLastStep
         /// The snapshot needs the newest changes, but a lock, a reader or a full disk has blocked their batch. The step has to be repeated.
@@ -87,7 +87,7 @@ extension TableFile {
             return .needsBatchWriteBeforeLastStep
         }
         let isDone = try snapshotCopier?.copyReturningIsDone(pages: pages)
-        // A sync would also write the earlier pages that each batch changes in the copy, again and again.
+        // Start the writeback of only the newest pages. A sync would also rewrite the earlier pages that each batch changes in the copy.
         do throws(StorageError) {
             if isDone == false { try environment.fileSystem.writeBehind(path, upTo: UInt64(copied * DatabaseKind.pageBytes)) }
         } catch {

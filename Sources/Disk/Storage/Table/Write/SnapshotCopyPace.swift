@@ -1,7 +1,7 @@
-/// Gives the copy of a table about as much of the writer's time as the table's batches take. With one step between two batches, a copy under
-/// load would hardly get on.
+/// Paces the copying of a table into a snapshot, so that it gets about as much of the writer's time as the table's batches. With only one
+/// step between two batches, a copy would make almost no progress under load.
 package struct SnapshotCopyPace {
-    /// Copying so many pages takes about as long as a batch takes for one changed row.
+    /// The pages to copy for each row that a batch changes. Copying this many takes about as long as writing one row.
     private static let pagesOwedPerChange: Int = 4
     private static let pagesOwedMax: Int = 64 * SnapshotCopier.pagesPerStep
 

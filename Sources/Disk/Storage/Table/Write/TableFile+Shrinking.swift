@@ -5,7 +5,7 @@ extension TableFile {
     /// How many free pages one step gives back to the file system. That delays a batch no longer than copying the next pages of a snapshot
     /// does.
     private static let pagesPerShrinkStep = 256
-    /// A step may change this many pages however many replicas share the disk, so that it makes progress.
+    /// The lower limit on the pages that one step of shrinking may change, so that it progresses however many replicas share the disk.
     private static let pagesPerStepMin = 64
     /// A file can give back all of its free pages in one step only if at most this many of its pages are in use.
     private static let oneStepShrinkUsedPagesMax: Int64 = 16_384

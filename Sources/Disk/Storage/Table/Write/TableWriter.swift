@@ -48,7 +48,8 @@ final class TableWriter: Sendable {
     /// write to each of a thousand shards would keep all their tables open.
     private static let writeRateStillCountedAsIdle: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
     private static let startupMaintenanceDelay = TimeSpan.milliseconds(40_000)
-    /// A batch counts as too large for the disk only after this wait. The disk may be full for a moment, and a reopening costs an election.
+    /// How long a batch must stall on a full disk before it is reported as too large. The disk may be full only briefly, and the report
+    /// reopens the replica, which costs an election.
     private static let oversizedBatchWaitMilliseconds = 2000
     static let stalledWriteRetryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
 
@@ -188,7 +189,7 @@ final class TableWriter: Sendable {
         if stallCause == .diskFull, milliseconds >= Self.oversizedBatchWaitMilliseconds { reportBatchIfOversized() }
     }
 
-    /// Reports the stalled batch if its entries would be divided among several batches on a full disk.
+    /// Reports the stalled batch as too large if it covers several entries, and has more changes than a batch may have on a full disk.
     private func reportBatchIfOversized() {
         let quota = BatchSchedule.guaranteedDiskQuota(freeBytes: 0, environment.limits, environment.writeMemoryBudget)
         let slot: Slot?? = file.perform { (file) throws(StorageError) in
@@ -211,7 +212,7 @@ final class TableWriter: Sendable {
     func checkpointDespiteFullDisk() {
         executor.assertCallerIsOnExecutor()
         scheduleShrinking(isLowOnSpace: true)
-        // A reader or a failed step of shrinking may have left the write-ahead log with space that other replicas wait for.
+        // Trim the write-ahead log: a reader or a failed step of shrinking may have left it holding space that other replicas need.
         _ = file.perform { (file) throws(StorageError) in try file.trimWALIfGrown() }
         guard file.perform({ (file) throws(StorageError) in file.durableUpTo < file.committedUpTo }) == true else { return }
         checkpoint(isForced: true)
@@ -254,7 +255,7 @@ final class TableWriter: Sendable {
             if isWanted { try file.checkFilesWereNotReplaced() }
             usedFileBytes.store(try file.usedBytes(), ordering: .relaxed)
             let durable = try file.checkpoint(isForced: isWanted)
-            // Trim until writes resume. Otherwise the write-ahead logs would take all the space that deletes free.
+            // Keep trimming the write-ahead log until clients' writes resume. Otherwise it would take all the space that deletes free.
             try isShortOfSpace ? file.trimWALIfGrown() : file.walTrimmer.recordOwnSpace()
             // Another checkpoint is also needed if a reader has blocked this one. Comparing slots can miss that, since shrinking the file
             // writes frames without advancing the slot.
