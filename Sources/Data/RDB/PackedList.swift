@@ -3,7 +3,7 @@ import DecreeRows
 /// Decodes the formats in which Redis packs a small collection into one string. Integers are stored in binary, and returned as digits.
 enum PackedList {
     /// Decodes a listpack, the format of Redis 7 and later.
-    static func listpack(_ bytes: Bytes) throws -> [Bytes] {
+    static func decodeListpack(_ bytes: Bytes) throws -> [Bytes] {
         var reader = RDBReader(bytes[...])
         _ = try reader.take(6)
         var items: [Bytes] = []
@@ -30,9 +30,9 @@ enum PackedList {
                 byteCount = 1 + width
             default: throw badFormat
             }
-            // Skip the entry's back length, used for reading backwards. Where two widths are possible, only the longer one begins with 0.
-            let isShort = try reader.byte() != 0
-            _ = try reader.take(backwardLengthCount(byteCount, isShort: isShort) - 1)
+            // Skip the entry's back length, which is for reading backwards. A leading 0 means that an older server wrote its longer form.
+            let isShortForm = try reader.byte() != 0
+            _ = try reader.take(backwardLengthCount(byteCount, isShortForm: isShortForm) - 1)
         }
 
         func add(_ count: UInt64, headerByteCount: Int) throws -> Int {
@@ -43,12 +43,12 @@ enum PackedList {
 
     /// Returns the width of an entry's back length, at seven bits per byte. For 16,383 and the maximum of each greater width, older servers
     /// use one more byte than newer ones.
-    fileprivate static func backwardLengthCount(_ byteCount: Int, isShort: Bool) -> Int {
-        byteCount < 0x80 ? 1 : (Int.bitWidth - (byteCount + (isShort ? 0 : 1)).leadingZeroBitCount + 6) / 7
+    fileprivate static func backwardLengthCount(_ byteCount: Int, isShortForm: Bool) -> Int {
+        byteCount < 0x80 ? 1 : (Int.bitWidth - (byteCount + (isShortForm ? 0 : 1)).leadingZeroBitCount + 6) / 7
     }
 
     /// Decodes a zipmap, used up to Redis 2.4: length-prefixed fields and values. A value also has a count of the unused bytes after it.
-    static func zipmap(_ bytes: Bytes) throws -> [Bytes] {
+    static func decodeZipmap(_ bytes: Bytes) throws -> [Bytes] {
         var reader = RDBReader(bytes.dropFirst())
         var items: [Bytes] = []
         while case let first = try reader.byte(), first != 0xFF {
@@ -61,7 +61,7 @@ enum PackedList {
     }
 
     /// Decodes a ziplist, used up to Redis 6.
-    static func ziplist(_ bytes: Bytes) throws -> [Bytes] {
+    static func decodeZiplist(_ bytes: Bytes) throws -> [Bytes] {
         var reader = RDBReader(bytes[...])
         _ = try reader.take(10)
         var items: [Bytes] = []
@@ -102,14 +102,14 @@ enum PackedList {
     private static func digits(_ number: Int64) -> Bytes { Array(String(number).utf8) }
 }
 
-/// Writes a listpack. Streams need them.
+/// Writes a listpack, in which RDB stores a stream's entries.
 struct ListpackWriter {
     private var entries: Bytes = []
     private var count: Int = 0
-    private let isShort: Bool
+    private let isShortForm: Bool
     private(set) var hasAmbiguousBackLength: Bool = false
 
-    init(hasShortBackwardLengths: Bool) { isShort = hasShortBackwardLengths }
+    init(hasShortBackwardLengths: Bool) { isShortForm = hasShortBackwardLengths }
 
     mutating func write(_ number: Int64) { add(0...127 ~= number ? [UInt8(number)] : [0xF4] + Self.littleEndian(number)) }
 
@@ -122,8 +122,8 @@ struct ListpackWriter {
     }
 
     private mutating func add(_ entry: Bytes) {
-        let width = PackedList.backwardLengthCount(entry.count, isShort: isShort)
-        if width != PackedList.backwardLengthCount(entry.count, isShort: !isShort) { hasAmbiguousBackLength = true }
+        let width = PackedList.backwardLengthCount(entry.count, isShortForm: isShortForm)
+        if width != PackedList.backwardLengthCount(entry.count, isShortForm: !isShortForm) { hasAmbiguousBackLength = true }
         entries += entry
         // All but the first byte have the highest bit set.
         for index in 0..<width { entries.append(UInt8(entry.count >> (7 * (width - 1 - index)) & 0x7F) | (index == 0 ? 0 : 0x80)) }

@@ -34,7 +34,7 @@ package struct RDBFileReader {
     }
 
     package enum Item: Hashable, Sendable {
-        /// `readValue` has to be called next.
+        /// A key. The caller must consume its value with `readValue` before calling `next` again.
         case key(Key)
         /// The source of a function library.
         case library(Bytes)
@@ -48,7 +48,8 @@ package struct RDBFileReader {
     private let source: any RDBSource
     private var reader: RDBReader
     private var database: UInt64 = 0
-    /// The database selected where the replication stream resumes. A replica forwards its primary's stream, and adds no `SELECT`.
+    /// The database that is selected when replication continues after this file. A Redis replica that forwards its primary's stream sends
+    /// no `SELECT` first.
     package private(set) var streamDatabase: Int64 = 0
 
     /// How many bytes have been read.
@@ -75,7 +76,7 @@ package struct RDBFileReader {
     /// Passes the value's chunks to `take`. Returns nil, or the reason why Decree can't store the value; the chunks are then incomplete.
     package mutating func readValue(of key: Key, _ take: (RDBChunk) throws -> Void) throws -> String? {
         do {
-            let foreign = try withoutActuallyEscaping(take) { try RDBValueReader(type: key.type, take: $0).read(from: &reader) }
+            let foreign = try withoutActuallyEscaping(take) { try RDBValueReader(type: key.type, emitChunk: $0).read(from: &reader) }
             let skipped = reader.skippedByteCount.take().map { "a string of \($0) bytes" }
             return foreign ?? skipped
         } catch { throw problem(error) }

@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// The error for bytes that no Redis writes.
+/// The error for malformed RDB data.
 let badFormat = RequestError("ERR Bad data format")
 
 func require(_ condition: Bool) throws { if !condition { throw badFormat } }
@@ -69,14 +69,14 @@ struct RDBReader {
         return rest.prefix(Int(count))
     }
 
-    /// Little-endian and signed.
+    /// Reads a signed little-endian integer.
     mutating func number(byteCount: Int) throws -> Int64 {
         let bits = try take(byteCount).reversed().reduce(0 as Int64) { $0 << 8 | Int64($1) }
         let unused = 64 - 8 * byteCount
         return (bits << unused) >> unused
     }
 
-    /// Eight bytes, little-endian.
+    /// Reads an unsigned little-endian integer of eight bytes.
     mutating func bits() throws -> UInt64 { UInt64(bitPattern: try number(byteCount: 8)) }
 
     mutating func bigEndian(byteCount: Int) throws -> UInt64 { try take(byteCount).reduce(0) { $0 << 8 | UInt64($1) } }
@@ -158,8 +158,8 @@ struct RDBReader {
         return elements
     }
 
-    mutating func listpack() throws -> [Bytes] { try packed(PackedList.listpack) }
-    mutating func ziplist() throws -> [Bytes] { try packed(PackedList.ziplist) }
+    mutating func listpack() throws -> [Bytes] { try packed(PackedList.decodeListpack) }
+    mutating func ziplist() throws -> [Bytes] { try packed(PackedList.decodeZiplist) }
 
     /// Reads and decodes a packed string. Returns no items if the string was skipped.
     mutating func packed(_ decode: (Bytes) throws -> [Bytes]) throws -> [Bytes] {

@@ -62,7 +62,6 @@ enum RDBType: UInt8 {
     case string = 0
     case list = 1
     case set = 2
-    /// With scores as text.
     case oldSortedSet = 3
     case hash = 4
     case sortedSet = 5
@@ -79,7 +78,7 @@ enum RDBType: UInt8 {
     case packedList = 18
     case stream = 19
     case packedSet = 20
-    /// With the time at which each consumer last got an entry.
+    /// A stream that also stores when each consumer last received an entry.
     case newStream = 21
     /// A hash with field expiry times, in Valkey 9. Release candidates of Redis 7.4 used this number for another format.
     case valkeyHashWithTimes = 22
@@ -105,7 +104,8 @@ enum RDBType: UInt8 {
             }
     }
 
-    /// The RDB version to declare, since Redis refuses versions newer than its own. These came with Redis 2.6, 4.0, 7.0 and 7.4.
+    /// The oldest RDB version that supports this encoding, since Redis refuses newer versions than its own. Versions 6, 8, 10 and 12 came
+    /// with Redis 2.6, 4.0, 7.0 and 7.4.
     var version: UInt16 {
         switch self {
         case .sortedSet: 8

@@ -3,27 +3,28 @@ import DecreeRows
 /// Reads the value of one key, chunk by chunk.
 struct RDBValueReader {
     let type: RDBType
-    let take: (RDBChunk) throws -> Void
+    let emitChunk: (RDBChunk) throws -> Void
 
     /// Reads the value, and returns nil. If Decree does not support its type, this skips the value and returns a description of it.
     func read(from reader: inout RDBReader) throws -> String? {
         switch type {
-        case .string: try take(.string(try reader.text()))
+        case .string: try emitChunk(.string(try reader.text()))
         case .list: try gather(&reader, RDBChunk.list) { try $1.append($0.text()) }
-        case .ziplistList: try take(.list(try reader.ziplist()))
+        case .ziplistList: try emitChunk(.list(try reader.ziplist()))
         case .ziplistsList: try gather(&reader, RDBChunk.list) { try $1 += $0.ziplist() }
         case .packedList: try gather(&reader, RDBChunk.list) { try $1 += Self.quicklistNode(&$0) }
         case .set: try gather(&reader, RDBChunk.set) { try $1.append($0.text()) }
-        case .numberSet: try take(.set(try reader.packed(PackedList.numbers)))
-        case .packedSet: try take(.set(try reader.listpack()))
+        case .numberSet: try emitChunk(.set(try reader.packed(PackedList.numbers)))
+        case .packedSet: try emitChunk(.set(try reader.listpack()))
         case .sortedSet:
             try gather(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Double(bitPattern: $0.bits()))) }
         case .oldSortedSet: try gather(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Self.scoreAsText(&$0))) }
         case .ziplistSortedSet, .packedSortedSet:
             let items = type == .packedSortedSet ? try reader.listpack() : try reader.ziplist()
-            try take(.sortedSet(try Self.starts(in: items, every: 2).map { try Self.member(items[$0], Self.score(items[$0 + 1][...])) }))
+            try emitChunk(
+                .sortedSet(try Self.starts(in: items, every: 2).map { try Self.member(items[$0], Self.score(items[$0 + 1][...])) }))
         case .hash: try gather(&reader, RDBChunk.hash) { try $1.append(RDBValue.Field(name: $0.text(), value: $0.text())) }
-        case .zipmapHash: try takePairs(try reader.packed(PackedList.zipmap))
+        case .zipmapHash: try takePairs(try reader.packed(PackedList.decodeZipmap))
         case .ziplistHash: try takePairs(try reader.ziplist())
         case .packedHash: try takePairs(try reader.listpack())
         case .hashWithTimes:
@@ -39,8 +40,8 @@ struct RDBValueReader {
             let fields: [RDBValue.Field] = try Self.starts(in: items, every: 3).map {
                 RDBValue.Field(name: items[$0], value: items[$0 + 1], expiresAt: Int64(String(decoding: items[$0 + 2], as: UTF8.self)) ?? 0)
             }
-            try take(.hash(fields))
-        case .oldStream, .stream, .newStream, .streamWithProducers, .streamWithReleasedEntries: try reader.stream(type, take)
+            try emitChunk(.hash(fields))
+        case .oldStream, .stream, .newStream, .streamWithProducers, .streamWithReleasedEntries: try reader.stream(type, emitChunk)
         case .module: return "a value of the module type \(try reader.skipModuleValue())"
         case .array:
             try Self.skipArray(&reader)
@@ -58,18 +59,18 @@ struct RDBValueReader {
         for _ in 0..<(try reader.length()) {
             try next(&reader, &items)
             guard items.count >= RDBChunk.countMax || reader.textByteCount - start >= RDBChunk.bytesMax else { continue }
-            try take(chunk(items))
+            try emitChunk(chunk(items))
             items = []
             start = reader.textByteCount
         }
-        if !items.isEmpty { try take(chunk(items)) }
+        if !items.isEmpty { try emitChunk(chunk(items)) }
     }
 
     private func takePairs(_ items: [Bytes]) throws {
-        try take(.hash(try Self.starts(in: items, every: 2).map { RDBValue.Field(name: items[$0], value: items[$0 + 1]) }))
+        try emitChunk(.hash(try Self.starts(in: items, every: 2).map { RDBValue.Field(name: items[$0], value: items[$0 + 1]) }))
     }
 
-    /// Form 1 holds a single element, and form 2 a listpack.
+    /// Reads a quicklist node: container type 1 holds a single element, and type 2 a listpack.
     private static func quicklistNode(_ reader: inout RDBReader) throws -> [Bytes] {
         let form = try reader.length()
         try require(1...2 ~= form)

@@ -3,7 +3,7 @@ import DecreeRows
 /// Writes values in the RDB format.
 struct RDBWriter {
     private(set) var bytes: Bytes = []
-    /// Selects the variant of `PackedList.backwardLengthCount`. `hasAmbiguousBackLength` records whether that choice affected the output.
+    /// Whether listpacks use newer servers' shorter back lengths. `hasAmbiguousBackLength` records whether that affected the output.
     var hasShortBackwardLengths: Bool = false
     var hasAmbiguousBackLength: Bool = false
 
@@ -33,13 +33,13 @@ struct RDBWriter {
         write(length: id.sequence)
     }
 
-    /// Sixteen bytes, big-endian.
+    /// Writes a stream ID as sixteen big-endian bytes.
     mutating func write(rawID id: StreamID) {
         write(id.milliseconds.byteSwapped)
         write(id.sequence.byteSwapped)
     }
 
-    /// Writes the form that `RDBType.init` chooses for the value.
+    /// Writes the value in the encoding that `RDBType.init` chooses for it.
     mutating func write(_ value: RDBValue) {
         switch value {
         case .string(let string): write(text: string)

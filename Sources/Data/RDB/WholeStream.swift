@@ -29,7 +29,7 @@ package struct WholeStream: Hashable, Sendable {
     package struct Consumer: Hashable, Sendable {
         package let name: Bytes
         package let seenAt: UInt64
-        /// When it last got an entry; 0 if never.
+        /// When the consumer last received an entry; 0 if never.
         package let activeAt: UInt64
         /// The total number of pending entries. `pending` may list only the first ones.
         package let pendingCount: UInt64
@@ -78,7 +78,7 @@ package struct WholeStream: Hashable, Sendable {
         self.groups = groups
     }
 
-    /// Whether it can be stored: the IDs of its entries ascend up to the last ID, and no name or pending entry is repeated.
+    /// Whether the stream is valid: its entries' IDs ascend and do not exceed `last`, and no name or pending entry is repeated.
     package var isConsistent: Bool {
         let ids = entries.map(\.id)
         return zip(ids, ids.dropFirst()).allSatisfy { $0 < $1 } && (ids.last ?? .zero) <= last && Self.areUnique(groups.map(\.name))

@@ -70,7 +70,7 @@ package struct RequestError: Error, Hashable {
         isLimit = true
     }
 
-    /// Converts an error thrown by a closure, whose thrown type is not inferred.
+    /// Converts an untyped error. Swift does not infer typed throws for closures, so their errors arrive as `any Error`.
     package init(thrown error: any Error) { self = error as? RequestError ?? RequestError("ERR \(error)") }
 
     package static let syntax = RequestError("ERR syntax error")

@@ -10,7 +10,7 @@
         self.init(count: words.count, byteCount: words.reduce(0) { $0 + $1.count }) { words[$0].withUnsafeBytes($1) }
     }
 
-    /// `lend` is called once for each index, in order. `byteCount` is the size of all arguments together.
+    /// Copies `count` arguments of `byteCount` bytes in total. `lend` is called for each index in order, and passes the argument to `copy`.
     package init(count: Int, byteCount: Int, lend: (_ index: Int, _ copy: (UnsafeRawBufferPointer) -> Void) -> Void) {
         storage = withUnsafeTemporaryAllocation(byteCount: 4 * count + byteCount, alignment: 4) { target in
             var end = 4 * count

@@ -24,7 +24,7 @@ struct InlineWords {
         }
     }
 
-    /// False if the closing quote is missing, or is not at the end of its word.
+    /// Reads the rest of a double-quoted word. Returns false if the closing quote is missing, or does not end the word.
     private mutating func readDoubleQuoted(_ line: UnsafeRawBufferPointer, _ index: inout Int) -> Bool {
         while index < line.count {
             let byte = line[index]

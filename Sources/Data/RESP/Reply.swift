@@ -11,7 +11,7 @@ package enum Reply: Hashable, Sendable {
     /// Text for people to read. RESP3 marks it as such.
     case verbatim(String)
     case null
-    /// In RESP2 an absent array is not the same as an absent string.
+    /// A null in place of an array. RESP2 encodes it differently from a null string.
     case nullArray
     case array([Reply])
     /// An array of strings and nulls. A long answer is written directly from the list, without a `Reply` for each string.
@@ -22,7 +22,7 @@ package enum Reply: Hashable, Sendable {
     case stringMap(StringList)
     /// RESP2 has an array instead.
     case set([Reply])
-    /// Two items for each pair. RESP3 has an array of pairs, and RESP2 a flat array.
+    /// A flat list of pairs. RESP3 writes each pair as a nested array, and RESP2 keeps the list flat.
     case pairs([Reply])
     /// Like `pairs`, for members and their scores. RESP3 marks the scores as numbers.
     case scoredMembers(StringList)
@@ -51,7 +51,7 @@ package enum Reply: Hashable, Sendable {
     /// Empty unless the reply is an `array`.
     package var items: [Reply] { if case .array(let items) = self { items } else { [] } }
 
-    /// Its approximate size in memory.
+    /// The reply's approximate size in memory.
     package var byteCount: Int {
         switch self {
         case .simple(let text), .error(let text), .text(let text), .verbatim(let text), .decimal(let text): text.utf8.count + 16

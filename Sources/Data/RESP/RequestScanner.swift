@@ -59,7 +59,7 @@ struct ArgumentSpan: Sendable {
 
     package init(limits: Limits = Limits()) { self.limits = limits }
 
-    /// `bytes` starts with the request's first byte, and includes everything that earlier calls were given.
+    /// Continues scanning a request. `bytes` must start at its first byte, and include everything that earlier calls were given.
     package mutating func scan(_ bytes: UnsafeRawBufferPointer) throws(ProtocolError) -> Progress {
         while true {
             switch stage {
@@ -133,7 +133,7 @@ struct ArgumentSpan: Sendable {
         spans.removeAll(keepingCapacity: spans.count <= 64)
     }
 
-    /// The number that follows the byte at `position`, up to its CRLF; nil while the rest is missing.
+    /// Parses the count or length after the type byte at `position`, and consumes its CRLF. Returns nil if the line is incomplete.
     @inline(__always) private mutating func number(in bytes: UnsafeRawBufferPointer, of noun: String, tooLong: String) throws(ProtocolError)
         -> Int?
     {

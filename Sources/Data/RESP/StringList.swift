@@ -9,7 +9,7 @@ package struct StringList: RandomAccessCollection, Sendable {
 
     private let storage: Storage
 
-    /// Shares the strings, and copies none.
+    /// Wraps the strings without copying them.
     package init(_ strings: [[UInt8]?]) { storage = .separate(strings) }
 
     private init(storage: Storage) { self.storage = storage }
@@ -31,7 +31,7 @@ package struct StringList: RandomAccessCollection, Sendable {
         }
     }
 
-    /// Copies a packed string. `forEachInPlace` does not.
+    /// Returns a string, copying it if it is packed. `forEachInPlace` avoids the copy.
     package subscript(index: Int) -> [UInt8]? {
         switch storage {
         case .separate(let strings): strings[index]
@@ -68,7 +68,7 @@ package struct StringList: RandomAccessCollection, Sendable {
     package struct Builder {
         private static let packedStringBytesMax: Int = 1024
         private static let expectedStringBytes: Int = 32
-        /// The capacity for all strings is estimated from this many first ones.
+        /// The number of leading strings whose sizes are used to estimate the total capacity.
         private static let sampleCount: Int = 256
         private static let reservedBytesMax: Int = 64 << 20
 

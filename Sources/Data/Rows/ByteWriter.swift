@@ -31,7 +31,7 @@
         storage.append(UInt8(truncatingIfNeeded: rest))
     }
 
-    /// Writes only the bytes: the reader must know their number.
+    /// Writes the bytes without a length prefix, so the reader must know their length.
     @inlinable package mutating func write(raw value: [UInt8]) { storage.append(contentsOf: value) }
 
     @inlinable package mutating func write(view: UnsafeRawBufferPointer) { storage.append(contentsOf: view) }

@@ -23,7 +23,7 @@ package struct Collection: Hashable, Sendable {
     package var hash: UInt64 = 0
     /// Additional numbers, whose meaning depends on `kind`.
     package var details: [UInt64] = []
-    /// The order of a small hash or set, as text (`MemberOrder`). It needs feature level 4.
+    /// The insertion order of a small hash or set, encoded by `MemberOrder`. It needs feature level 4.
     package var order: Bytes?
 
     package init(kind: Kind, id: UInt64) {

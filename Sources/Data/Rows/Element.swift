@@ -11,7 +11,7 @@ package struct Element: Hashable, Sendable {
         self.value = value
     }
 
-    /// Part of the disk format: it must never change.
+    /// Returns the checksum of an element. It is stored on disk, so the algorithm must never change.
     package static func checksum(inPlace subkey: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> UInt64 {
         Checksum.of(value, seed: Checksum.of(subkey, seed: 1))
     }
@@ -121,8 +121,8 @@ extension [UInt8] {
         }
     }
 
-    /// Joins the bytes on the stack. `init(unsafeUninitializedCapacity:)` looks up the array's type on each call, which costs more than a
-    /// copy.
+    /// Joins a head and `rest` on the stack, then copies them. `init(unsafeUninitializedCapacity:)` would be slower: it looks up the
+    /// array's type on each call.
     @inline(__always) private init(headCount: Int, _ rest: [UInt8], _ writeHead: (UnsafeMutableRawBufferPointer) -> Void) {
         self = withUnsafeTemporaryAllocation(byteCount: headCount + rest.count, alignment: 8) { bytes in
             writeHead(bytes)

@@ -1,10 +1,10 @@
 /// Caches the ranges at the ends of collections in which reads found no element. Without it, each pop in a script or transaction would scan
 /// past all the elements that earlier pops removed.
 ///
-/// It only records the results of other reads, since a read of its own could cost a round trip. It is a class because reads are
+/// The cache only records what other reads found, since a read of its own could cost a round trip. It is a class because reads are
 /// non-mutating.
 final class ElementGaps {
-    /// Keyed by collection id. Each gap has the start and direction of the read that found it.
+    /// The empty ranges (*gaps*) by collection id. Each has the start and direction of the read that found it.
     private var gaps: [UInt64: [ElementRange]] = [:]
 
     /// Gaps are tracked only after this many removals. Fewer removed elements are cheap to skip.
@@ -26,14 +26,14 @@ final class ElementGaps {
         return range
     }
 
-    /// Records that `range` is empty before `subkey`. Only reads that start at a one-byte tag count, so a collection has few gaps.
-    func found(first subkey: [UInt8], in range: ElementRange, of collection: UInt64) {
+    /// Records that `range` is empty before `subkey`. To keep the gaps few, it ignores a range that does not start at a one-byte tag.
+    func recordGap(before subkey: [UInt8], in range: ElementRange, of collection: UInt64) {
         guard Self.start(of: range).count == 1 else { return }
         gaps[collection]?.removeAll { $0.isReversed == range.isReversed && Self.start(of: $0) == Self.start(of: range) }
         gaps[collection, default: []].append(Self.part(of: range, before: subkey))
     }
 
-    func put(_ subkey: [UInt8], of collection: UInt64) {
+    func recordInsertion(_ subkey: [UInt8], of collection: UInt64) {
         gaps[collection] = gaps[collection]?.map { gap in
             !subkey.precedes(gap.lower) && subkey.precedes(gap.upper) ? Self.part(of: gap, before: subkey) : gap
         }

@@ -1,7 +1,7 @@
 /// When a row expires, as it is stored.
 package enum Expiry: Hashable, Sendable {
     case never
-    /// Keeps the expiry of the replaced row. A new row never expires.
+    /// Keeps the key's current expiry. If the key is new, it gets none.
     case unchanged
     /// In milliseconds since 1970, by the log's time.
     case at(UInt64)
@@ -10,8 +10,8 @@ package enum Expiry: Hashable, Sendable {
 /// Whether a row has expired.
 package func isDue(_ expiresAt: UInt64?, at time: UInt64) -> Bool { expiresAt.map { $0 <= time } ?? false }
 
-/// If a hash has fields with TTLs, its row's expiry is that of the earliest field, so that the leader finds it. The hash's `details` then
-/// hold that time and the key's own expiry (0 for never).
+/// For a hash with field TTLs, the row's expiry is the earliest of its fields' and its own, so that the leader finds the hash in time. The
+/// hash's `details` then hold the earliest field expiry and the key's own expiry (0 for never).
 extension RowContent {
     /// Returns the value and the expiry to store in the row, given the key's own expiry.
     package func row(expiresAt: UInt64?) -> (value: StringValue, expiresAt: UInt64?) {

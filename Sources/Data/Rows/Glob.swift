@@ -7,7 +7,7 @@ package struct Glob: Hashable, Sendable {
     fileprivate enum Token: Hashable {
         case byte(UInt8)
         case anyByte
-        /// Indirect, so that the other tokens of a long pattern stay small.
+        /// A character class. It is indirect, so that the other tokens of a long pattern stay small.
         indirect case oneOf(ByteSet)
         case anyBytes
     }

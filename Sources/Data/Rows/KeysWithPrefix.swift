@@ -1,6 +1,6 @@
 /// Collects the keys that begin with a prefix, as long as one page of a scan can hold them all.
 ///
-/// A scan's cursor is a row id, so a second page can't resume a walk in key order. The result is therefore all matches, or nil.
+/// A scan's cursor is a row id, so a search in key order can't be resumed on a second page. The result is therefore all matches, or nil.
 package struct KeysWithPrefix {
     // These limits decide the outcome of a scan within a log entry, so they are part of the log's format.
     package static let countMax: Int = 65_536

@@ -28,8 +28,8 @@ package struct LayeredElements {
         }
     }
 
-    /// A layer's index, and a cursor at its next entry in the range. Entries are compared in place, since copying them would cost more than
-    /// the rest of the merge.
+    /// A layer's index, and a cursor at its next entry in the range. The merge compares entries through the cursor, since copying them
+    /// would dominate its cost.
     private struct Source {
         let layer: Int
         var cursor: SortedMap.Cursor

@@ -17,7 +17,7 @@ package struct MemoryRows: Rows, Sendable {
     package private(set) var rows: [Row] = []
     package private(set) var largestID: UInt64 = 0
     package private(set) var others = OtherDatabaseKeyCounts()
-    /// Only for lookups. Its order changes from run to run, so nothing iterates over it.
+    /// Each key's row id. Never iterate over this dictionary: its order changes from run to run.
     private var ids: [[UInt8]: UInt64] = [:]
     private var elements: [UInt64: SortedMap] = [:]
     private var flushed = FlushedRows()

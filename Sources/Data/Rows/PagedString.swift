@@ -6,7 +6,7 @@ package struct PagedString: Sendable {
     package struct Undo: Sendable {
         fileprivate let count: Int
         fileprivate var offsets: [Int] = []
-        /// One block for each offset. Only the last one may be short.
+        /// The old bytes of the block at each offset. Only the last block may be short.
         fileprivate var blocks: Bytes = []
 
         package var byteCount: Int { 8 * offsets.count + blocks.count }
@@ -22,16 +22,16 @@ package struct PagedString: Sendable {
         }
     }
 
-    /// A multiple of `blockBytes`.
+    /// The page size, a multiple of `blockBytes`.
     private static let pageBytes: Int = 4096
     private static let groupPages: Int = 64
     /// The digest is computed per block, so this size is part of the log's format.
     private static let blockBytes: Int = 128
 
-    /// All groups and pages but the last are full.
+    /// The pages, in groups of `groupPages`. All groups and pages but the last are full.
     private var groups: [[Bytes]] = []
     package private(set) var count: Int = 0
-    /// The value of `StringValue.digest`, updated on each write.
+    /// The hash of the string (`StringValue.digest`), updated on each write.
     private(set) var digest: UInt64 = 0
 
     init(_ bytes: Bytes) { write(bytes, at: 0) }
@@ -58,7 +58,7 @@ package struct PagedString: Sendable {
         return Checksum.finish(sum.state, sum.tail, UInt64(count))
     }
 
-    /// Overwrites or appends. Requires that `offset` is at most `count`.
+    /// Writes `bytes` at `offset`, which must be at most `count`. The string grows as needed.
     mutating func write(_ bytes: Bytes, at offset: Int) {
         var rest = bytes[...]
         while !rest.isEmpty {
@@ -93,7 +93,7 @@ package struct PagedString: Sendable {
         let first = start / Self.blockBytes * Self.blockBytes
         let blocks = first..<(end + Self.blockBytes - 1) / Self.blockBytes * Self.blockBytes
         digest &-= Self.digest(of: page[blocks.clamped(to: page.indices)], at: number * Self.pageBytes + first)
-        // Left to grow by itself, the array could allocate twice the page size.
+        // Reserve exactly one page: automatic growth could allocate twice that.
         page.reserveCapacity(Self.pageBytes)
         page.replaceSubrange(start..<min(end, page.count), with: part)
         digest &+= Self.digest(of: page[blocks.clamped(to: page.indices)], at: number * Self.pageBytes + first)

@@ -36,12 +36,12 @@ package protocol ReadableRows {
     var count: UInt64 { get }
     /// Like `count`, for each database except database 0.
     var others: OtherDatabaseKeyCounts { get }
-    /// Only whole tables keep these counts. Staged changes are not included, and rows that can't list their keys return zeros.
+    /// The number of keys with TTLs. Staged changes are not included, and rows that can't list their keys return zeros.
     var ttlCounts: TTLCounts { get }
-    /// The largest id ever assigned. It never decreases, so that ids are the same on every replica.
+    /// The largest row id ever assigned. It never decreases, so that ids are the same on every replica.
     var largestID: UInt64 { get }
 
-    /// Nil if the key does not exist. Throws `WrongKind` if it has a string.
+    /// Returns the key's collection, or nil if the key does not exist. Throws `WrongKind` if the key holds a string.
     func collection(of key: [UInt8]) throws -> Collection?
     func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]?
     /// The first elements of the range, at most `limit`.
@@ -51,11 +51,10 @@ package protocol ReadableRows {
     /// Passes each element of the range to `body` without copying it, until `body` returns false. `body` must not read the rows. Returns
     /// false, without calling `body`, if these rows do not support this. The caller then uses `elements`.
     func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool
-    /// Returns the first element of a range in a collection's index. Each write to the collection searches the index, so a table caches
-    /// such ranges.
+    /// Returns the first element of a range in a sorted set's rank index. A table caches these lookups, since every write repeats them.
     func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element?
-    /// Whether a `WorkLimit` may be counting the calls. If so, the calls that a write makes are part of the log's format, and it must not
-    /// skip any.
+    /// Whether a `WorkLimit` may be counting the calls to these rows. If so, a write must not optimize any call away: the count decides
+    /// where its steps end, which must be the same on every replica.
     var countsWork: Bool { get }
     /// The id that the next new collection gets.
     var nextCollection: UInt64 { get }
@@ -72,7 +71,7 @@ package protocol Rows: ReadableRows {
     /// If the key exists, replaces its value, expiry and modified slot; the row keeps its id and created slot. Otherwise inserts a row with
     /// the id `largestID + 1`.
     mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws
-    /// Writes back a value from `string`, changed or not, and keeps its pages.
+    /// Writes a value that `string` returned, changed or not, without flattening its pages.
     mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws
     /// Removes the key, and returns whether it existed. A collection's elements are removed too, at a cost that does not grow with their
     /// number.
@@ -81,7 +80,7 @@ package protocol Rows: ReadableRows {
     mutating func removeAll()
     /// Removes the rows of one database. Without `usesIndex` it scans the keys of all databases, which counts as work.
     mutating func removeAll(in database: Database, usesIndex: Bool) throws
-    /// Treats these rows as expired. Replaces the set from the previous call.
+    /// Makes the flushed rows count as absent. Replaces the set from the previous call.
     mutating func hide(_ flushed: FlushedRows)
 
     /// Writes a collection's row, like the `put` for strings. If the key exists, it must already hold this collection.
@@ -105,7 +104,7 @@ extension Rows {
     package mutating func note(expired: ExpiredCounts) {}
     package var isTraced: Bool { false }
 
-    /// Unlike `advance`, this may set the time back.
+    /// Sets the rows' time. Unlike `advance`, it may move the time back.
     package mutating func setTime(to time: UInt64) {
         forgetTime()
         advance(to: time)

@@ -18,12 +18,12 @@ package struct Score: Hashable, Sendable {
     package init(bytes: [UInt8]) { number = Double(bitPattern: bytes.orderedNumber()) }
 
     /// An integer that sorts as the score does. 0 and -0 map to the same integer.
-    package var order: UInt64 {
+    package var sortKey: UInt64 {
         let bits = (number == 0 ? 0 : number).bitPattern
         return bits >> 63 == 1 ? ~bits : bits | 1 << 63
     }
 
-    package init(order: UInt64) { number = Double(bitPattern: order >> 63 == 1 ? order ^ 1 << 63 : ~order) }
+    package init(sortKey: UInt64) { number = Double(bitPattern: sortKey >> 63 == 1 ? sortKey ^ 1 << 63 : ~sortKey) }
 
     /// The shortest decimal text that parses back to this score, formatted as Redis does.
     package var text: [UInt8] {

@@ -23,7 +23,7 @@ package struct SortedMap: Sendable {
             self.starts = starts
         }
 
-        /// Reserves little capacity: most maps belong to one transaction, and get only a few entries.
+        /// Creates a block with one entry. It reserves little capacity, since most maps belong to one transaction and stay small.
         init(_ first: Entry) {
             self.init([], starts: [])
             entries.reserveCapacity(2)
@@ -82,7 +82,7 @@ package struct SortedMap: Sendable {
         return entry.key.isSame(as: key) ? entry : nil
     }
 
-    /// Returns the earlier value, if there was one.
+    /// Inserts or replaces the key's value. Returns the previous value, if any.
     @discardableResult
     package mutating func update(_ value: Value, for key: [UInt8]) -> Value? {
         add(1, of: (key, value))
@@ -164,7 +164,7 @@ package struct SortedMap: Sendable {
     /// The first entry whose key is not below `key`.
     package func entry(notBelow key: [UInt8]) -> Entry? { entry(at: position(notBelow: key)) }
 
-    /// Nil after the last entry, and before the first.
+    /// Returns the entry at `position`, or nil if the position is outside the map.
     package func entry(at position: Position) -> Entry? {
         guard position.block >= 0, position.block < blocks.count else { return nil }
         return blocks[position.block].entries[position.offset]
@@ -189,7 +189,7 @@ package struct SortedMap: Sendable {
         fileprivate(set) var start: UInt64
     }
 
-    /// Nil if the range has no entry.
+    /// Returns a cursor at the range's first entry, or nil if the range has none.
     func cursor(in range: ElementRange) -> Cursor? {
         let first = position(notBelow: range.lower)
         let last = before(position(notBelow: range.upper))

@@ -1,5 +1,5 @@
-/// The changes of a `StagedRows`, without its base. A commit must hold only these: while a copy of a table's rows is alive, the first write
-/// to the table copies everything that the table holds in memory.
+/// The changes of a `StagedRows`, without its base. Drop the base before committing: while it still shares the table's in-memory state, the
+/// first write to the table would copy all of that state.
 package struct StagedChanges: Sendable {
     struct Change {
         let key: Key
@@ -24,7 +24,7 @@ package struct StagedChanges: Sendable {
 
     func index(of key: Key) -> Int? { indexes.position(of: key, among: rows.count) { rows[$0].key } }
 
-    mutating func note(_ key: Key, _ row: (content: RowContent, state: KeyState)?, replaces: Bool) {
+    mutating func record(_ key: Key, _ row: (content: RowContent, state: KeyState)?, replaces: Bool) {
         if let index = index(of: key) {
             rows[index].row = row
             if replaces { rows[index].replaces = true }

@@ -10,7 +10,7 @@ package struct StagedRows: Rows {
     private var addedCount: Int64 = 0
     /// Like `addedCount`, for each database except database 0.
     private var addedOthers = OtherDatabaseKeyCounts()
-    /// Copy-on-write: copies of this value share it until one of them changes an element.
+    /// The ranges known to be empty. Copies of this value share the cache until one of them changes an element.
     private var gaps: ElementGaps?
     private var removalCount: Int = 0
 
@@ -21,7 +21,7 @@ package struct StagedRows: Rows {
         self.time = time ?? base.time
     }
 
-    /// Mutable, since a cross-shard command uses the time of its key's shard.
+    /// The time that commands see. It is mutable, since a cross-shard command uses the time of each key's shard.
     package var time: UInt64
     /// Whether all rows of `base` are removed.
     package var isCleared: Bool { changes.isCleared }
@@ -102,16 +102,16 @@ package struct StagedRows: Rows {
             case .unchanged: existing?.expiresAt
             case .at(let instant): instant
             }
-        if existing == nil { count(1, key) }
+        if existing == nil { addToKeyCount(1, key) }
         let state = KeyState(modifiedSlot: slot, expiresAt: expiresAt, kind: content.kind)
-        changes.note(key, (content, state), replaces: false)
+        changes.record(key, (content, state), replaces: false)
     }
 
     package mutating func remove(_ key: [UInt8]) throws -> Bool {
         guard let state = try state(of: key) else { return false }
         if state.kind != nil, let collection = try collection(of: key) { removeElements(of: collection) }
-        count(-1, key)
-        changes.note(key, nil, replaces: true)
+        addToKeyCount(-1, key)
+        changes.record(key, nil, replaces: true)
         return true
     }
 
@@ -129,12 +129,12 @@ package struct StagedRows: Rows {
 
     package func added(to database: Database) -> Int64 { database == .first ? addedCount - addedOthers.total : addedOthers[database] }
 
-    private mutating func count(_ change: Int64, _ key: [UInt8]) {
+    private mutating func addToKeyCount(_ change: Int64, _ key: [UInt8]) {
         addedCount += change
         addedOthers.add(change, of: key)
     }
 
-    /// Rows that are only staged have no id yet, and are left out.
+    /// Lists the base's keys. Rows that are only staged have no id yet, and are left out.
     package func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] {
         let page = isCleared ? [] : try base.keys(after: id, limit: limit)
         try self.limit?.spend(page.count)
@@ -194,7 +194,7 @@ extension StagedRows {
         let found = try LayeredElements(changes.elements[collection].map { [$0] } ?? []).elements(in: rest, limit: limit) { range, limit in
             collection >= StagedChanges.firstTemporaryID ? [] : try base.elements(in: range, of: collection, limit: limit)
         }
-        if let gaps, let first = found.first { gaps.found(first: first.subkey, in: range, of: collection) }
+        if let gaps, let first = found.first { gaps.recordGap(before: first.subkey, in: range, of: collection) }
         try self.limit?.spend(found.reduce(Work.lookUp) { $0 + Work.ofReading($1) })
         return found
     }
@@ -209,7 +209,7 @@ extension StagedRows {
         if changes.elements.isEmpty { changes.elements.reserveCapacity(3) }
         changes.elements[collection, default: SortedMap()].update(value, for: subkey)
         unshareGaps()
-        gaps?.put(subkey, of: collection)
+        gaps?.recordInsertion(subkey, of: collection)
     }
 
     package mutating func removeElement(at subkey: [UInt8], of collection: UInt64) throws {
@@ -217,7 +217,7 @@ extension StagedRows {
         changes.elements[collection, default: SortedMap()].update(nil, for: subkey)
         unshareGaps()
         removalCount += 1
-        // Do not track gaps over a staged base. It may count each read as work, and replicas of all releases must count the same.
+        // Don't cache gaps over a staged base: it may count each read as work, and skipping reads would make the count differ by release.
         if removalCount == ElementGaps.removalsMin, type(of: base) != StagedRows.self { gaps = ElementGaps() }
     }
 
@@ -225,8 +225,8 @@ extension StagedRows {
 
     package mutating func release(_ key: [UInt8]) throws {
         guard try state(of: key) != nil else { return }
-        count(-1, key)
-        changes.note(key, nil, replaces: true)
+        addToKeyCount(-1, key)
+        changes.record(key, nil, replaces: true)
     }
 
     package mutating func removeElements(of collection: Collection) {

@@ -5,7 +5,7 @@ package struct StreamID: Hashable, Comparable, Sendable {
 
     package static let zero = StreamID(0, 0)
     package static let last = StreamID(.max, .max)
-    /// A sentinel for the ID after which to read. It means "read the stream's last entry".
+    /// A sentinel for `XREAD … +`: read the stream's last entry, instead of the entries after an ID.
     package static let lastEntry = StreamID(.max, .max - 1)
 
     package init(_ milliseconds: UInt64, _ sequence: UInt64) {

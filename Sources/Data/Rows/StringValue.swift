@@ -60,7 +60,7 @@ package enum StringValue: Sendable {
         if count < byteCount { write(Bytes(repeating: 0, count: byteCount - count), at: count) }
     }
 
-    /// Overwrites or appends. Zeros fill a gap before `offset`.
+    /// Writes `part` at `offset`. The string grows as needed, and zeros fill any gap before `offset`.
     package mutating func write(_ part: Bytes, at offset: Int) {
         grow(to: offset)
         if case .flat(let bytes) = self, bytes.count >= Self.longBytesMin { self = .paged(PagedString(bytes)) }

@@ -1,6 +1,6 @@
 /// The TTLs of one row.
 package struct RowTTL: Hashable, Sendable {
-    /// Nil if only fields expire.
+    /// When the key itself expires. Nil if only its fields have TTLs.
     package let keyExpiresAt: UInt64?
     let hasExpiringFields: Bool
 

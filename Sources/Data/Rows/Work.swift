@@ -6,8 +6,8 @@ package enum Work {
     package static let bytesPerUnit: Int = 512
 
     package static func ofBytes(_ byteCount: Int) -> Int { byteCount / bytesPerUnit }
-    /// The cost of loading a stored string into the table's batch, to change its TTL or a part of it. It bounds the size of a batch, which
-    /// can end only between entries. The rate is low, so that commands on one or two long strings still count as short.
+    /// The cost of loading a stored string into the table's batch, to change its TTL or a part of it. Charging this bounds a batch's size,
+    /// since a batch can't end within an entry. The rate is low, so that a command on one or two long strings fits in one step.
     package static func ofKeptBytes(_ byteCount: Int) -> Int { byteCount / (8 * bytesPerUnit) }
     package static func ofReading(_ element: Element) -> Int { 1 + ofBytes(element.subkey.count + element.value.count) }
 }
@@ -20,9 +20,9 @@ package struct TooMuchWork: Error {
 /// A budget of `Work` units. It is a class because reads are non-mutating, but have to spend from it.
 package final class WorkLimit {
     package var workLeft: Int
-    /// Below feature level 4, a command that uses a part of a string is charged for all of it.
+    /// Whether a command that uses a part of a string is charged for all of it, as it is below feature level 4.
     let countsWholeStrings: Bool
-    /// From feature level 7 on, the first change of each string is also charged `Work.ofKeptBytes`.
+    /// Whether the first change of each string is also charged `Work.ofKeptBytes`, as it is from feature level 7 on.
     let countsKeptBytes: Bool
 
     package init(_ workLeft: Int, countsWholeStrings: Bool = true, countsKeptBytes: Bool = false) {

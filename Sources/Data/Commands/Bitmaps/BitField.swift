@@ -34,7 +34,7 @@ struct BitField: Hashable, Sendable {
     func number(in value: StringValue) -> Int64 {
         var bits: UInt64 = 0
         for index in Int(offset) / 8..<byteCountNeeded {
-            let part = part(at: index)
+            let part = bitsInByte(at: index)
             let byte = index < value.count ? value[index] : 0
             bits = bits << part.width | UInt64(byte >> part.shift & part.mask)
         }
@@ -47,7 +47,7 @@ struct BitField: Hashable, Sendable {
         var bytes = value.bytes(in: start..<byteCountNeeded)
         var bits = UInt64(bitPattern: number)
         for index in bytes.indices.reversed() {
-            let part = part(at: start + index)
+            let part = bitsInByte(at: start + index)
             bytes[index] &= ~(part.mask << part.shift)
             bytes[index] |= (UInt8(truncatingIfNeeded: bits) & part.mask) << part.shift
             bits >>= part.width
@@ -56,7 +56,7 @@ struct BitField: Hashable, Sendable {
     }
 
     /// The bits of the field that are in one byte of the value.
-    private func part(at index: Int) -> (width: Int, shift: Int, mask: UInt8) {
+    private func bitsInByte(at index: Int) -> (width: Int, shift: Int, mask: UInt8) {
         let first = max(Int(offset), index * 8)
         let last = min(end, index * 8 + 8)
         return (last - first, index * 8 + 8 - last, 0xFF >> (8 - (last - first)))
@@ -108,7 +108,7 @@ struct BitFieldOperation: Hashable, Sendable {
         if action != .get { coder.number(&number) }
     }
 
-    /// Requires that the value has `byteCountNeeded` bytes.
+    /// Applies the operation, and returns its result. `value` must have at least `byteCountNeeded` bytes.
     func apply(to value: inout StringValue) -> Int64? {
         let previous = field.number(in: value)
         guard action != .get else { return previous }
@@ -169,7 +169,7 @@ extension BitField {
         self.init(offset: try Self.offset(request.arguments[index], unit: 1))
     }
 
-    /// A type such as `i16` or `u8`, and an offset. An offset that begins with `#` counts in fields of this width.
+    /// Parses a type such as `i16` or `u8`, and an offset. An offset that begins with `#` is multiplied by the field's width.
     init(_ options: inout CommandOptions) throws(RequestError) {
         let arguments = options.request.arguments
         let type = arguments[try options.next()]

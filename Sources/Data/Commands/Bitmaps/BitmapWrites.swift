@@ -57,7 +57,7 @@ struct ChangeBits: WriteOperation {
         return .write(self, form)
     }
 
-    /// 0 if no operation writes.
+    /// The value length in bytes that the writes need; 0 if no operation writes.
     private var byteCountNeeded: Int { operations.lazy.map(\.byteCountNeeded).max() ?? 0 }
 
     var code: OperationCode { .kind(15) }

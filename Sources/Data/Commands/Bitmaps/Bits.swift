@@ -65,7 +65,7 @@ enum BitwiseOperation: UInt8, Hashable, Sendable {
     case and = 1
     case or = 2
     case xor = 3
-    /// Takes one value.
+    /// Unlike the others, `NOT` has only one source.
     case not = 4
 
     /// Combines `value` into `result`.

@@ -25,7 +25,7 @@ package struct AwaitElements: ReadOperation, Hashable {
         if case .entries(let ids) = awaited { awaited = .entries(ids.map { $0 == .lastEntry ? .zero : $0 }) }
     }
 
-    /// Whether the leader made this request itself, for no particular client. The answer only decides whom it wakes.
+    /// Whether the leader made this request itself, for no particular client, only to decide which clients to wake.
     package var isHint: Bool { arrival == 0 }
 
     /// Whether serving the client consumes an element. A plain stream read leaves the entry for other clients.
@@ -91,7 +91,7 @@ package struct StopAwaiting: ReadOperation {
         coder.number(&arrival)
     }
 
-    /// The leader has removed the client from its queue before this runs.
+    /// Does nothing: the leader has already removed the client from its queue.
     package func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome { .done }
 }
 

@@ -47,7 +47,7 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case noCenterMember = 42
     /// The read is too much work for the table's thread. The client's node sends it again, as a procedure.
     case needsProcedure = 43
-    /// The command is ordered in the log, but its outcome comes later. Clients never see this failure, `locked` or `takesLong`.
+    /// The command is in the log, but will be applied later. This failure, `locked` and `takesLong` never reach clients.
     case deferred = 44
     /// A deferred command holds one of the keys.
     case locked = 45

@@ -94,7 +94,7 @@ package struct Blocking: Sendable {
 package struct ReplyForm: Sendable {
     private let make: @Sendable (Outcome) -> Reply?
 
-    /// `make` returns nil for any outcome that it does not expect, including failures.
+    /// Creates a form from `make`, which returns nil for any outcome that it does not expect, including failures.
     package init(_ make: @escaping @Sendable (Outcome) -> Reply?) { self.make = make }
 
     /// Returns the reply for `outcome`. The outcome may come from another node, so an unexpected one fails the command instead of crashing.

@@ -3,7 +3,8 @@ package import DecreeRows
 /// Represents the keys that match a pattern, as in `SORT … GET prefix*`, by a few keys that can be routed. A shard that serves those keys
 /// serves all matches.
 ///
-/// A prefix has no greatest key. So the pattern's two ends are supplemented by any matching shard boundaries above the upper end.
+/// The two end keys are the prefix, and the prefix plus `upperSuffix`. Longer matches can sort above the upper end, so `bounds` adds the
+/// shard boundaries among them.
 package enum KeyPattern {
     /// This suffix decides whether entries logged by released versions are served or refused, so it must not change.
     private static let upperSuffix: Bytes = [0xFF, 0xFF]

@@ -28,14 +28,14 @@ package struct OperandCoder {
 
     fileprivate var task: Task
     private let isCollection: Bool
-    // Each command is visited several times. Whatever a task does not need stays nil, since even an empty array costs a release.
+    // These are optional because each command is visited several times, and even an unused empty array would cost an ARC release.
     fileprivate var writer: ByteWriter?
     fileprivate var lists: Lists?
     /// The input being decoded. For `distribute` it holds only the numbers.
     fileprivate var reader = ByteReader(UnsafeRawBufferPointer(start: nil, count: 0))
     /// The key at the front of the entry. Nil once it has been visited.
     fileprivate var firstKey: Key?
-    /// How many items of each list `count` has seen, or `distribute` has assigned.
+    /// For each list, the number of items that the `count` pass has seen, or the `distribute` pass has assigned.
     fileprivate var taken: (keys: Int, numbers: Int, strings: Int) = (0, 0, 0)
     fileprivate var byteCount: Int = 0
     fileprivate var hasTTL: Bool = false
@@ -58,7 +58,7 @@ package struct OperandCoder {
         case .write, .writeKeys: if firstKey.take() == nil { writer?.write(counted: key) }
         case .read: if let first = firstKey.take() { key = first } else { string(&key) }
         case .collect: lists?.keys.append(key)
-        case .distribute: key = present(firstKey.take() ?? lists?.keys.next(&taken.keys)) ?? key
+        case .distribute: key = unwrapOrFail(firstKey.take() ?? lists?.keys.next(&taken.keys)) ?? key
         case .summarize:
             byteCount += key.count + 3
             if firstKey == nil { firstKey = key } else if lists?.keys.append(key) == nil { lists = Lists(keys: [key]) }
@@ -83,7 +83,7 @@ package struct OperandCoder {
         case .write, .writeStrings: writer?.write(counted: bytes)
         case .read: bytes = read { (reader) throws(CodingError) in try reader.readCounted() } ?? bytes
         case .collect: lists?.strings.append(bytes)
-        case .distribute: bytes = present(lists?.strings.next(&taken.strings)) ?? bytes
+        case .distribute: bytes = unwrapOrFail(lists?.strings.next(&taken.strings)) ?? bytes
         case .summarize: byteCount += bytes.count + 3
         case .writeKeys, .writeNumbers, .findKeyUses, .anchor: break
         }
@@ -105,7 +105,7 @@ package struct OperandCoder {
     mutating func strings(_ all: inout PackedStrings) {
         switch task {
         case .collect: lists?.packed = all
-        case .distribute: all = present(lists?.packed) ?? all
+        case .distribute: all = unwrapOrFail(lists?.packed) ?? all
         case .summarize: byteCount += all.byteCount
         case .writeStrings:
             guard var own = writer.take() else { return }
@@ -130,7 +130,7 @@ package struct OperandCoder {
         case .writeNumbers: writer?.write(Int64(truncatingIfNeeded: number))
         case .distribute:
             let wide = try? reader.read(Int64.self)
-            number = present(wide.flatMap { Number.bitWidth == 64 ? Number(truncatingIfNeeded: $0) : Number(exactly: $0) }) ?? 0
+            number = unwrapOrFail(wide.flatMap { Number.bitWidth == 64 ? Number(truncatingIfNeeded: $0) : Number(exactly: $0) }) ?? 0
         case .summarize: byteCount += isCollection ? 8 : Number.bitWidth / 8
         case .collect, .writeKeys, .writeStrings, .findKeyUses, .anchor: break
         }
@@ -162,7 +162,7 @@ package struct OperandCoder {
     mutating func choice<Choice: RawRepresentable>(_ choice: inout Choice) where Choice.RawValue: FixedWidthInteger {
         var value = choice.rawValue
         number(&value)
-        if isDecoding { choice = present(Choice(rawValue: value)) ?? choice }
+        if isDecoding { choice = unwrapOrFail(Choice(rawValue: value)) ?? choice }
     }
 
     /// Visits a TTL. Its encoding is a u8 (0 unlimited, 1 unchanged, 2 milliseconds, 3 time since 1970), followed by an i64 for 2 and 3.
@@ -217,7 +217,7 @@ package struct OperandCoder {
         return firstKey == nil && reader.remaining == 0 && taken.keys == lists?.keys.count && taken.strings == lists?.strings.count
     }
 
-    private mutating func present<Value>(_ value: Value?) -> Value? {
+    private mutating func unwrapOrFail<Value>(_ value: Value?) -> Value? {
         require(value != nil, "an operand")
         return value
     }
@@ -230,15 +230,15 @@ package struct OperandCoder {
 }
 
 extension Array {
-    fileprivate func next(_ taken: inout Int) -> Element? {
-        guard taken < count else { return nil }
-        taken += 1
-        return self[taken - 1]
+    fileprivate func next(_ position: inout Int) -> Element? {
+        guard position < count else { return nil }
+        position += 1
+        return self[position - 1]
     }
 
-    fileprivate func rest(_ taken: inout Int) -> [Element] {
-        defer { taken = count }
-        return taken == 0 ? self : Array(self[taken...])
+    fileprivate func rest(_ position: inout Int) -> [Element] {
+        defer { position = count }
+        return position == 0 ? self : Array(self[position...])
     }
 }
 

@@ -6,7 +6,7 @@ package struct RequestKeys {
     package private(set) var uses: [KeyUse] = []
     /// Patterns for additional keys that the request reads.
     package private(set) var patterns: [Bytes] = []
-    /// The flags of the leading `uses`, which were found from the key positions in the command's description.
+    /// The key flags for the first `uses`: those found from the key positions in the command's description.
     private var describedFlags: [[KeyPositions.Access]] = []
 
     /// Returns Redis's key flags for `uses[index]`.

@@ -29,7 +29,7 @@ package enum TimeToLive: Hashable, Sendable {
         return .until(overflows ? .max : sum)
     }
 
-    /// SQLite's integers are signed.
+    /// The latest expiry time that fits in SQLite's signed integers.
     private static let timeMax = UInt64(Int64.max)
 
     /// Returns the TTL as an option of `SET` or `GETEX`.

@@ -7,7 +7,7 @@ import DecreeRESP
 /// that parses the request converts both ways, so log entries and messages are the same in every release.
 struct MemberCursor {
     private static let shift: UInt64 = 24
-    /// Cursors stay below this, since Lua prints only 14 digits. Larger cursors are full hashes, as returned by releases up to 0.3.0.
+    /// The upper bound of a bucket cursor, since Lua prints only 14 digits. Larger cursors are full hashes, as in releases up to 0.3.0.
     private static let bucketCount: UInt64 = 1 << 40
     /// The minimum page size. It is very unlikely that more members than this share a bucket.
     private static let countMin: Int64 = 3
@@ -33,7 +33,7 @@ struct MemberCursor {
             guard next != 0 else { return ReplyForm.page.reply(to: outcome) }
             let bucket = (next - 1) >> Self.shift
             guard isBucket, bucket > hash >> Self.shift else {
-                // Only a full hash gets past a bucket that fills a page. A hash small enough to look like a bucket would skip members.
+                // If one bucket fills the page, only a full hash can advance the scan. Fail if that hash would be mistaken for a bucket.
                 return next >= Self.bucketCount
                     ? ReplyForm.page.reply(to: outcome) : .error("ERR too many members have nearly the same hash: scan with a larger COUNT")
             }

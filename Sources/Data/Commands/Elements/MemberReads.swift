@@ -87,7 +87,7 @@ struct MemberScan: ReadOperation {
         coder.trailingString(&pattern)
     }
 
-    /// A page never splits members with the same hash, since the next page begins at the following hash.
+    /// Reads one page. Members with the same hash stay on one page, since the next page begins at the following hash.
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let collection = try rows.collection(of: key, kind) else { return .page(next: 0, keys: []) }
         let limit = min(max(Int(clamping: count), 1), scanCountMax)

@@ -58,7 +58,7 @@ struct MemberSampler {
         var drawn: [Element] = []
         var byteCount = 0
         while drawn.count < count, let element = try next(from: rows) {
-            // This early exit needs no feature level: either the remaining draws read nothing, or any `WorkLimit` is used up by now.
+            // Older releases get the same result without this check: their remaining draws read nothing, or exhaust any `WorkLimit`.
             byteCount += BoundedAnswer.byteCount(of: Self.byteCount(of: element) - Self.itemBytes)
             guard byteCount <= Outcome.bytesMax else { return nil }
             try budget.spend(Self.byteCount(of: element))

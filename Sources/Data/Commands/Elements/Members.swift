@@ -27,7 +27,7 @@ extension ReadableRows {
         guard let collection = try collection(of: key, kind) else { return members.map { _ in nil } }
         let due = try dueFields(of: collection)
         var budget = budget
-        var reads = SharedReads<Bytes, Bytes>()
+        var reads = CommandReadCache<Bytes, Bytes>()
         return try members.map { member in
             let subkey = MemberSubkey.of(member)
             guard !due.contains(subkey) else { return nil }

@@ -7,7 +7,7 @@ enum SetOperation: Int64, Hashable, Sendable {
     case difference = 2
 
     /// The part of the command's name, as in `SINTER` and `ZINTERSTORE`.
-    var word: String { self == .union ? "union" : self == .intersection ? "inter" : "diff" }
+    var commandStem: String { self == .union ? "union" : self == .intersection ? "inter" : "diff" }
 
     /// Returns the sources that must be scanned to find every member of the result.
     func scanned(of sources: [Collection?]) -> [(index: Int, source: Collection)] {

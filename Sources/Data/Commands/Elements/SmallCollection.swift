@@ -6,11 +6,11 @@ import DecreeRows
 /// The limits are Valkey's defaults. They decide what replicas store and answer, so they are part of the log format.
 enum SmallCollection {
     static let integersMax: Int = 512
-    /// The largest member limit of any type.
+    /// The most members that a small collection of any type can have.
     static let countMax: Int = 512
-    /// If a member or value is longer, the collection is scanned in pages.
+    /// The longest member or value that a collection may have to be scanned in a single page.
     static let stringBytesMax: Int = 64
-    /// The approximate maximum that a read holds in memory to order a collection.
+    /// The approximate number of bytes that a read may buffer in order to sort a collection.
     fileprivate static let bytesMax: Int = 4 << 20
 
     static func countMax(of kind: Collection.Kind) -> Int { kind == .hash ? countMax : 128 }

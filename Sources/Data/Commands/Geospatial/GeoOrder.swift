@@ -18,7 +18,7 @@ struct GeoOrder {
         cells = (isEnough ? estimate : GeoCell(of: center, steps: estimate.steps - 1)).surroundings(wrappingAtPoles: true).map(\.scores)
     }
 
-    /// Requires that matches with the same score are in the order of their members.
+    /// Sorts the matches into Redis's order. Those with equal scores must already be sorted by member.
     func sorted(_ matches: [GeoQuery.Match]) -> [GeoQuery.Match] {
         let ranks: [(cell: Int, score: Double)] = matches.map { match in
             let score = match.score.number

@@ -16,7 +16,7 @@ struct GeoPoint: Hashable {
         self.latitude = latitude
     }
 
-    /// `longitude latitude`, from `index` on.
+    /// Parses `longitude latitude` from the arguments at `index`.
     init(_ request: CommandRequest, at index: Int) throws(RequestError) {
         self.init(longitude: try request.score(index).number, latitude: try request.score(index + 1).number)
         guard isValid else {
@@ -95,9 +95,9 @@ struct GeoCell: Hashable {
     static let stepsMax: Int = 26
 
     let steps: Int
-    /// From west to east.
+    /// The cell's column, counted from the west.
     let column: UInt32
-    /// From south to north.
+    /// The cell's row, counted from the south.
     let row: UInt32
 
     var sideCount: Int { 1 << steps }

@@ -32,7 +32,7 @@ struct GeoQuery: Equatable, Sendable {
     var area: Area = .circle(radius: 0)
     var order: Order = .unsorted
     var countMax: Int = .max
-    /// The search stops at `countMax` matches, even if there are nearer ones.
+    /// `ANY`: whether the search stops at the first `countMax` matches, even if there are nearer ones.
     var takesAny: Bool = false
 
     /// Numbers that the center and the area do not use are encoded as 0. A center member, or a polygon's vertices, follow as a string.

@@ -89,7 +89,7 @@ struct GeoSearchStore: ComputedWrite {
     func events(forRemoved key: Key) -> [KeyEvent] { [.del] }
 
     var redisCommand: CommandText {
-        // Only its effects enter the log.
+        // This operation is never logged; only its effects are.
         .unavailable
     }
 }

@@ -139,7 +139,7 @@ struct HashGetAndExpire: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var hash = try rows.openExistingHash(key) else { return .values(fields.map { _ in nil }) }
         var budget = context.budget
-        var reads = SharedReads<Bytes, Bytes>()
+        var reads = CommandReadCache<Bytes, Bytes>()
         let values: [Bytes?] = try fields.map { name in
             guard let field = try rows.member(name, of: hash.header) else { return nil }
             try hash.setTimeToLive(timeToLive, of: field, in: &rows)
@@ -189,7 +189,7 @@ struct HashSetWithTTL: WriteOperation {
     var code: OperationCode { keyCondition == .always ? .collection(22) : .collection(24, level: 3) }
     var changedHashKey: Key? { key }
     var variants: [HashSetWithTTL] { [HashSetWithTTL(), HashSetWithTTL(keyCondition: .ifNoneExists)] }
-    /// The name that the ledger's views have used since release 0.2.0.
+    /// This name must not change: the ledger's SQL views have shown it since release 0.2.0.
     var name: String { "hash set for time" }
 
     mutating func operands(_ coder: inout OperandCoder) {

@@ -19,20 +19,20 @@ package enum FieldExpiry {
     static func field(atTime subkey: Bytes) -> Bytes { [1] + subkey.dropFirst() }
     static func field(atOrder subkey: Bytes) -> Bytes { [1] + subkey.dropFirst(9) }
     static func time(atOrder subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
-    static func through(_ time: UInt64) -> ElementRange { ElementRange(from: all.lower, to: order(time &+ 1, [])) }
+    static func expired(by time: UInt64) -> ElementRange { ElementRange(from: all.lower, to: order(time &+ 1, [])) }
 }
 
 extension ReadableRows {
     /// The subkeys of fields that have expired and are not removed yet.
     func dueFields(of hash: Collection) throws -> Set<Bytes> {
         guard hash.kind == .hash, let first = hash.details.first, first <= time else { return [] }
-        return Set(try allElements(in: FieldExpiry.through(time), of: hash).lazy.map { FieldExpiry.field(atOrder: $0.subkey) })
+        return Set(try allElements(in: FieldExpiry.expired(by: time), of: hash).lazy.map { FieldExpiry.field(atOrder: $0.subkey) })
     }
 
     /// Returns how many of the key's fields have expired at `time`, up to `limit`. Returns 0 if the key is not a hash.
     package func dueFieldCount(of key: Key, at time: UInt64, limit: Int) throws -> Int {
         guard try state(of: key)?.kind == .hash, let hash = try collection(of: key), isDue(hash.details.first, at: time) else { return 0 }
-        return try elements(in: FieldExpiry.through(time), of: hash, limit: limit).count
+        return try elements(in: FieldExpiry.expired(by: time), of: hash, limit: limit).count
     }
 
     /// Returns the expiry time of the field with this subkey, or nil if it has no TTL.
@@ -46,7 +46,7 @@ extension ReadableRows {
     }
 
     package func hasFields(of hash: Collection, expiringAfter start: UInt64, through end: UInt64) throws -> Bool {
-        let range = ElementRange(from: FieldExpiry.through(start).upper, to: FieldExpiry.through(end).upper)
+        let range = ElementRange(from: FieldExpiry.expired(by: start).upper, to: FieldExpiry.expired(by: end).upper)
         return try !hash.details.isEmpty && !elements(in: range, of: hash, limit: 1).isEmpty
     }
 }
@@ -57,7 +57,8 @@ extension Rows {
 
     package func hasDueFields(of key: Key, moreThan count: Int) throws -> Bool {
         guard case .collection(let hash)? = try found(at: key, reading: 0)?.content, hash.kind == .hash else { return false }
-        return try isDue(hash.details.first, at: time) && elements(in: FieldExpiry.through(time), of: hash, limit: count + 1).count > count
+        return try isDue(hash.details.first, at: time)
+            && elements(in: FieldExpiry.expired(by: time), of: hash, limit: count + 1).count > count
     }
 
     /// Returns true if this step has enough work left to remove all expired fields. Otherwise it removes some, and returns false. It always
@@ -65,11 +66,11 @@ extension Rows {
     package mutating func drainDueFields(of key: Key, _ progress: inout WriteProgress, slot: UInt64) throws -> Bool {
         guard var hash = try OpenCollection(existing: key, .hash, in: self), isDue(hash.header.details.first, at: time) else { return true }
         let limit = min(progress.affordable(OpenCollection.fieldExpiryWork), Int(clamping: hash.header.count))
-        let due = try elements(in: FieldExpiry.through(time), of: hash.header, limit: limit + 1)
+        let due = try elements(in: FieldExpiry.expired(by: time), of: hash.header, limit: limit + 1)
         progress.workLeft -= due.count * OpenCollection.fieldExpiryWork
         guard due.count > limit else { return true }
-        for order in due.dropLast() {
-            let subkey = FieldExpiry.field(atOrder: order.subkey)
+        for entry in due.dropLast() {
+            let subkey = FieldExpiry.field(atOrder: entry.subkey)
             if let field = try elementWithSubkey(subkey, of: hash.header) { try hash.expireField(field, in: &self) }
         }
         try hash.finish(in: &self, slot: slot)
@@ -146,8 +147,8 @@ extension OpenCollection {
         try setExpiry(nil, ofFieldAt: field.subkey, in: &rows)
         try removeFromOrder(field.subkey, in: rows)
         try remove(field, from: &rows)
-        // Clamp at 0: release 0.2.0 logged expiry for half-copied hashes, which have more fields than their rows count. The next copy
-        // replaces them.
+        // Clamp at 0: release 0.2.0 could log the expiry of fields in a partly transferred hash, whose count is too low. The next transfer
+        // replaces that hash.
         header.count -= min(header.count, 1)
     }
 }

@@ -42,7 +42,7 @@ package struct HyperLogLog: Hashable {
 
     /// The estimator of Otmar Ertl ("New cardinality estimation algorithms for HyperLogLog sketches", 2017), as in Redis. It uses
     /// only arithmetic and square roots, which IEEE 754 defines exactly, so every replica gets the same result.
-    var count: Int64 {
+    var cardinality: Int64 {
         var histogram = [Double](repeating: 0, count: 64)
         for register in registers { histogram[Int(register)] += 1 }
         let size = Double(Self.registerCount)
@@ -152,7 +152,7 @@ extension HyperLogLog {
         return Self.header(form) + (sparse ?? denseBody)
     }
 
-    /// The highest bit of the estimate marks it as stale.
+    /// Returns the header. It sets the highest bit of the cached estimate, which marks the estimate as stale.
     private static func header(_ form: Form) -> Bytes { name + [form.rawValue, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80] }
 
     static func isDense(_ bytes: Bytes) -> Bool {

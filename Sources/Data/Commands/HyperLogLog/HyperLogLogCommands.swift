@@ -58,7 +58,7 @@ struct HyperLogLogCount: ReadOperation {
     mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .read) }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        try HyperLogLog(merging: keys, in: rows).map { .integer($0.count) } ?? .failed(.notAHyperLogLog)
+        try HyperLogLog(merging: keys, in: rows).map { .integer($0.cardinality) } ?? .failed(.notAHyperLogLog)
     }
 }
 

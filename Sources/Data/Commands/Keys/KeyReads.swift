@@ -117,7 +117,7 @@ struct GetEncoding: ReadOperation {
         }
     }
 
-    /// Reads the elements only if there are few enough for a compact encoding.
+    /// Returns the name of Redis's encoding. It reads the elements only if there are few enough for a compact one.
     private func encoding(of collection: Collection, in rows: some ReadableRows) throws -> String {
         let count = Int64(clamping: collection.count)
         var longest = 0

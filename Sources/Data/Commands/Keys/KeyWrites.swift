@@ -82,7 +82,7 @@ package struct Flush: WriteOperation {
 
     package static func setLastRow(_ id: UInt64, in progress: inout WriteProgress) { progress.numbers = [id] }
 
-    /// `progress.count` is the id of the last row examined.
+    /// Deletes the database's next rows. `progress.count` is the id of the last row examined.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let lastRow = Self.lastRow(in: progress) ?? .max
         guard let database, lastRow < .max || rows.size(of: database) != rows.count else { return try apply(to: &rows, in: context) }

@@ -27,7 +27,7 @@ struct ListSet: WriteOperation {
         return .done
     }
 
-    /// After insertions or removals in the middle, an index is found by counting from the nearer end. `progress.count` is the count so far.
+    /// If the elements are unevenly spaced, finds the index by counting from the nearer end. `progress.count` is the count so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows), let index = list.header.indexes(index, index)?.lowerBound,
             case let positions = ListPositions(list.header), !positions.areEvenlySpaced(list.header.count)
@@ -105,7 +105,7 @@ struct ListInsert: SteppedWrite {
     ) throws -> Bool {
         var lower = lower
         var positions = ListPositions(list.header)
-        // Many insertions can use up the gap. Then move all elements before it one `step` to the left.
+        // If earlier insertions used up the gap, widen it by moving all preceding elements left by `step`.
         if upper - lower < 2 {
             let before = ElementRange(from: ListPositions.all.lower, to: ListPositions.subkey(upper))
             let (page, isLast) = try progress.page(of: before, list.header, in: rows, work: 2 * Work.write)
@@ -151,7 +151,7 @@ struct ListRemove: SteppedWrite {
         coder.string(&element)
     }
 
-    /// `progress.count` is the number of elements removed so far.
+    /// Scans the next page, and removes its matches. `progress.count` is the number of elements removed so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .integer(Int64(progress.count)) }
         let range = ListPositions(list.header).range(from: count < 0 ? .right : .left)
@@ -193,7 +193,7 @@ struct ListTrim: SteppedWrite {
         coder.number(&last)
     }
 
-    /// `progress.numbers` holds how many elements remain to be removed at each end.
+    /// Runs one step. `progress.numbers` holds how many elements remain to be removed at each end.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .done }
         if progress.numbers.isEmpty {

@@ -55,7 +55,8 @@ struct ListPop: PopOperation {
     var count: Int64 = 1
 
     static let commands: [DataCommand] = [
-        pop("lpop", .left, "Removes and returns the first elements."), pop("rpop", .right, "Removes and returns the last elements."),
+        popCommand("lpop", .left, "Removes and returns the first elements."),
+        popCommand("rpop", .right, "Removes and returns the last elements."),
         blockingPop("blpop", .left, "Waits for an element, and removes and returns the first one."),
         blockingPop("brpop", .right, "Waits for an element, and removes and returns the last one."),
         DataCommand(
@@ -72,7 +73,7 @@ struct ListPop: PopOperation {
     ]
 
     /// `LPOP key [count]`
-    private static func pop(_ name: String, _ end: ListEnd, _ summary: String) -> DataCommand {
+    private static func popCommand(_ name: String, _ end: ListEnd, _ summary: String) -> DataCommand {
         DataCommand(name, arity: -2, .fastRemoval, keys: .readsAndDeletes, .list, since: "1.0.0", complexity: "O(N)", summary) {
             guard $0.count <= 3 else { throw RequestError.wrongArity(name) }
             let count = try $0.optionalPopCount()

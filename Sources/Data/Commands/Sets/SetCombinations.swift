@@ -22,7 +22,7 @@ struct SetCombine: ReadOperation {
 
     private static func command(_ operation: SetOperation, _ summary: String) -> DataCommand {
         DataCommand(
-            "s\(operation.word)", arity: -2, [.readonly], keys: .all(.readOnly, .access), .set, tips: [.anyOrder], since: "1.0.0",
+            "s\(operation.commandStem)", arity: -2, [.readonly], keys: .all(.readOnly, .access), .set, tips: [.anyOrder], since: "1.0.0",
             complexity: operation.complexity, summary
         ) { .read(SetCombine(keys: try $0.keys(from: 1), operation: operation), .members) }
     }
@@ -69,7 +69,8 @@ struct SetCombineInto: WriteOperation {
 
     static let commands: [DataCommand] = [SetOperation.union, .intersection, .difference].map { operation in
         DataCommand(
-            "s\(operation.word)store", arity: -3, .slowWrite, keys: .one(.overwrite, .update) + .run(2, -1, [.readOnly, .access]), .set,
+            "s\(operation.commandStem)store", arity: -3, .slowWrite, keys: .one(.overwrite, .update) + .run(2, -1, [.readOnly, .access]),
+            .set,
             since: "1.0.0", complexity: operation.complexity, "Stores the \(operation) of sets."
         ) { .write(SetCombineInto(destination: try $0.key(1), sources: try $0.keys(from: 2), operation: operation), .integer) }
     }
@@ -108,10 +109,10 @@ struct SetCombineInto: WriteOperation {
         return .count(draft.header.count)
     }
 
-    func events(for key: Key) -> [KeyEvent] { [.set("s\(operation.word)store")] }
+    func events(for key: Key) -> [KeyEvent] { [.set("s\(operation.commandStem)store")] }
 
     var redisCommand: CommandText {
-        let name = "S\(operation.word.uppercased())STORE"
+        let name = "S\(operation.commandStem.uppercased())STORE"
         return "\(Bytes(name.utf8)) \(key: destination) \(keys: sources)"
     }
 }

@@ -3,7 +3,7 @@ import DecreeRows
 
 /// Set operations. A set has one element per member, with an empty value.
 extension OpenCollection {
-    /// Does nothing if the set has the member.
+    /// Adds a member, unless the set already has it.
     mutating func addMember(_ member: Bytes, in rows: inout some Rows, _ context: OperationContext) throws {
         let subkey = MemberSubkey.of(member)
         if try rows.element(subkey, of: header) == nil { try addNewMember(at: subkey, in: &rows, context) }
@@ -79,10 +79,10 @@ struct SetPop: WriteOperation {
     var code: OperationCode { .collection(32) }
     var onlyRemoves: Bool { true }
     var mayAnswerManyElements: Bool { count > 1 }
-    /// Only a pop of more than 1024 members always takes ranges. A smaller one draws each member separately, unless it runs in steps.
+    /// Above 1024 members, `apply` pops the same hash ranges as `proceed`. Below that it samples each member, which picks other members.
     var hasSameEffectInSteps: Bool { count > 1024 }
 
-    /// A long pop takes members in hash order from a random hash, and wraps around to the beginning.
+    /// The two hash ranges that a long pop reads: from a random hash to the end, and then from the beginning to that hash.
     private var rangesOfLongPop: [ElementRange] {
         let start = MemberSubkey.from(seed)
         return [ElementRange(from: start, to: MemberSubkey.all.upper), ElementRange(from: MemberSubkey.all.lower, to: start)]
@@ -104,7 +104,7 @@ struct SetPop: WriteOperation {
         return isSingle ? .value(members.first) : .values(members)
     }
 
-    /// Nil if the members can't fit into an answer.
+    /// Chooses the members to pop. Returns nil if they would not fit in an answer.
     private func draw(from set: Collection, in rows: some ReadableRows, _ context: OperationContext) throws -> [Element]? {
         guard hasSameEffectInSteps, !isSingle, context.rules >= .seventh else {
             var draw = MemberSampler(set, seed: seed, withValues: true)
@@ -123,7 +123,7 @@ struct SetPop: WriteOperation {
         return drawn
     }
 
-    /// Phase n reads the nth range.
+    /// Runs one step of a long pop. Phases 0 and 1 read the two `rangesOfLongPop`; the last phase removes the members.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let work = Work.lookUp + Work.write
         guard !isSingle, let set = try rows.collection(of: key, .set), !progress.reserveShortPop(count, from: set, work: 3 * work) else {

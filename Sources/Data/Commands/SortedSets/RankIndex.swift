@@ -15,8 +15,8 @@ enum RankIndex {
     /// The work to add or remove a single member.
     static let changeWork: Int = 3 * Work.lookUp + 4 * Work.write
 
-    static func entry(_ score: Score, _ member: Bytes) -> Bytes { Bytes(ordered: score.order, member) }
-    private static func subkey(_ score: Score, _ member: Bytes) -> Bytes { Bytes(tag: entryTag, ordered: score.order, member) }
+    static func entry(_ score: Score, _ member: Bytes) -> Bytes { Bytes(ordered: score.sortKey, member) }
+    private static func subkey(_ score: Score, _ member: Bytes) -> Bytes { Bytes(tag: entryTag, ordered: score.sortKey, member) }
     static func member(_ entry: Bytes) -> Bytes { Bytes(entry.dropFirst(8)) }
     static func member(at subkey: Bytes) -> Bytes { subkey.withUnsafeBytes { Bytes(member(inPlace: $0)) } }
     static func member(inPlace subkey: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
@@ -24,9 +24,9 @@ enum RankIndex {
     }
     static func score(at subkey: Bytes) -> Score { subkey.withUnsafeBytes(score(inPlace:)) }
     static func score(inPlace subkey: UnsafeRawBufferPointer) -> Score {
-        Score(order: subkey.count < 9 ? 0 : UInt64(bigEndian: subkey.loadUnaligned(fromByteOffset: 1, as: UInt64.self)))
+        Score(sortKey: subkey.count < 9 ? 0 : UInt64(bigEndian: subkey.loadUnaligned(fromByteOffset: 1, as: UInt64.self)))
     }
-    static func score(_ entry: Bytes) -> Score { Score(order: entry.orderedNumber()) }
+    static func score(_ entry: Bytes) -> Score { Score(sortKey: entry.orderedNumber()) }
 
     /// Returns the subkey range of the entries from `lower` to `upper`.
     static func subkeys(from lower: Bytes, to upper: Bytes?, isReversed: Bool = false) -> ElementRange {
@@ -39,11 +39,11 @@ enum RankIndex {
 
     private static func height(_ collection: Collection) -> Int { collection.details.first.map { Int(clamping: $0) } ?? 0 }
 
-    private static func boundary(_ level: Int, _ entry: Bytes) -> Bytes { Bytes(tag: boundaryTag, UInt8(level), entry) }
+    private static func boundarySubkey(_ level: Int, _ entry: Bytes) -> Bytes { Bytes(tag: boundaryTag, UInt8(level), entry) }
 
     private static func boundaries(_ level: Int, from lower: Bytes, to upper: Bytes?, isReversed: Bool = false) -> ElementRange {
-        let end = upper.map { boundary(level, $0) } ?? [boundaryTag, UInt8(level) + 1]
-        return ElementRange(from: boundary(level, lower), to: end, isReversed: isReversed)
+        let end = upper.map { boundarySubkey(level, $0) } ?? [boundaryTag, UInt8(level) + 1]
+        return ElementRange(from: boundarySubkey(level, lower), to: end, isReversed: isReversed)
     }
 
     // MARK: Changes
@@ -60,11 +60,11 @@ enum RankIndex {
 
         fileprivate func follows(boundary subkey: Bytes) -> Bool {
             let order = subkey.orderedNumber(at: 2)
-            return order == score.order ? RankIndex.entry(atBoundary: subkey).precedes(entry) : order < score.order
+            return order == score.sortKey ? RankIndex.entry(atBoundary: subkey).precedes(entry) : order < score.sortKey
         }
     }
 
-    /// Applies a change that the header does not count yet. If `rows` does not count work, `settle` updates the boundaries later.
+    /// Applies a change; the caller then updates the header's count. If `rows` does not count work, boundary updates wait for `settle`.
     static func change(_ change: Change, in open: inout OpenCollection, _ rows: inout some Rows) throws {
         guard !rows.countsWork else { return try applySingle(change, to: &open, &rows) }
         if level(of: change.member) == 0 {
@@ -80,7 +80,7 @@ enum RankIndex {
     static func settle(_ open: inout OpenCollection, _ rows: inout some Rows) throws {
         let changes = exchange(&open.rankChanges, with: [])
         // Sorting pairs of numbers is much faster than sorting the changes with their names.
-        var order: [(score: UInt64, index: Int)] = changes.indices.map { (changes[$0].score.order, $0) }
+        var order: [(score: UInt64, index: Int)] = changes.indices.map { (changes[$0].score.sortKey, $0) }
         // A new boundary counts the entries since the previous one, so in ascending order each entry is counted once. Changes to the same
         // entry keep their order.
         order.sort { one, other in
@@ -125,7 +125,7 @@ enum RankIndex {
         try open.remove(Element(subkey: subkey(change.score, change.member), value: change.score.text), from: &rows)
     }
 
-    /// Applies one change immediately. A `WorkLimit` counts its reads and writes, so they must never change.
+    /// Applies one change immediately. A `WorkLimit` counts its reads and writes, so every release must make the same ones.
     private static func applySingle(_ change: Change, to open: inout OpenCollection, _ rows: inout some Rows) throws {
         if change.isInsertion {
             try insert(change.score, change.member, into: &open, &rows)
@@ -147,9 +147,9 @@ enum RankIndex {
         for boundaryLevel in stride(from: 1, through: max(level, height), by: 1) {
             if boundaryLevel > height {
                 // This level is new, so it has no counts yet.
-                try open.put(Bytes(ordered: rank), at: boundary(boundaryLevel, []), insteadOf: nil, in: &rows)
+                try open.put(Bytes(ordered: rank), at: boundarySubkey(boundaryLevel, []), insteadOf: nil, in: &rows)
                 let rest = open.header.count - rank + 1
-                try open.put(Bytes(ordered: rest), at: boundary(boundaryLevel, entry), insteadOf: nil, in: &rows)
+                try open.put(Bytes(ordered: rest), at: boundarySubkey(boundaryLevel, entry), insteadOf: nil, in: &rows)
                 continue
             }
             guard let before = try boundaryBefore(entry, boundaryLevel, first, open.header, rows) else { continue }
@@ -158,7 +158,7 @@ enum RankIndex {
                 let start = Bytes(before.subkey.dropFirst(2))
                 let own = try self.count(from: start, to: entry, below: boundaryLevel, first, in: open.header, rows)
                 try open.put(Bytes(ordered: own), at: before.subkey, insteadOf: before.value, in: &rows)
-                try open.put(Bytes(ordered: count &- own &+ 1), at: boundary(boundaryLevel, entry), insteadOf: nil, in: &rows)
+                try open.put(Bytes(ordered: count &- own &+ 1), at: boundarySubkey(boundaryLevel, entry), insteadOf: nil, in: &rows)
             } else {
                 try open.put(Bytes(ordered: count &+ 1), at: before.subkey, insteadOf: before.value, in: &rows)
             }
@@ -178,7 +178,7 @@ enum RankIndex {
         var starts = progress.strings.isEmpty ? Array(repeating: [], count: levelMax) : progress.strings
         var counts = progress.numbers.isEmpty ? Array(repeating: 0, count: levelMax) : progress.numbers
         func close(_ index: Int) throws {
-            try open.put(Bytes(ordered: counts[index]), at: boundary(index + 1, starts[index]), insteadOf: nil, in: &rows)
+            try open.put(Bytes(ordered: counts[index]), at: boundarySubkey(index + 1, starts[index]), insteadOf: nil, in: &rows)
         }
         for entry in page.lazy.map({ entry(at: $0.subkey) }) {
             for index in 0..<level(of: member(entry)) {
@@ -205,9 +205,9 @@ enum RankIndex {
         for boundaryLevel in stride(from: 1, through: height(open.header), by: 1) {
             guard let before = try boundaryBefore(entry, boundaryLevel, first, open.header, rows) else { continue }
             var count = before.value.orderedNumber() &- 1
-            if boundaryLevel <= level, let own = try rows.element(boundary(boundaryLevel, entry), of: open.header) {
+            if boundaryLevel <= level, let own = try rows.element(boundarySubkey(boundaryLevel, entry), of: open.header) {
                 count = count &+ own.orderedNumber()
-                try open.remove(Element(subkey: boundary(boundaryLevel, entry), value: own), from: &rows)
+                try open.remove(Element(subkey: boundarySubkey(boundaryLevel, entry), value: own), from: &rows)
             }
             try open.put(Bytes(ordered: count), at: before.subkey, insteadOf: before.value, in: &rows)
         }
@@ -231,8 +231,8 @@ enum RankIndex {
         for entry in entries { try open.remove(entry, from: &rows) }
     }
 
-    /// Returns the lowest entry, or an empty array if the set has no boundaries. Only each level's head element precedes it, so a search
-    /// that starts here skips the rows that were removed from the front of a queue.
+    /// Returns the lowest entry, or an empty array if the set has no boundaries. Boundary searches start at this entry, to skip the deleted
+    /// rows that pile up before it when the set is used as a queue. Only each level's head element sorts before it.
     private static func firstEntry(of collection: Collection, from lowest: Bytes = [], _ rows: some ReadableRows) throws -> Bytes {
         guard height(collection) > 0 else { return [] }
         return try rows.indexElement(in: subkeys(from: lowest, to: nil), of: collection.id).map { entry(at: $0.subkey) } ?? []
@@ -242,7 +242,7 @@ enum RankIndex {
         _ entry: Bytes, _ level: Int, _ first: Bytes, _ collection: Collection, _ rows: some ReadableRows
     ) throws -> Element? {
         let others = boundaries(level, from: first, to: entry, isReversed: true)
-        return try rows.indexElement(in: others, of: collection.id) ?? rows.elementWithSubkey(boundary(level, []), of: collection)
+        return try rows.indexElement(in: others, of: collection.id) ?? rows.elementWithSubkey(boundarySubkey(level, []), of: collection)
     }
 
     // MARK: Look-ups
@@ -259,7 +259,7 @@ enum RankIndex {
         _ body: (Element) throws -> Bool
     ) throws {
         if start.isEmpty {
-            guard let beginning = try rows.elementWithSubkey(boundary(level, []), of: collection), try body(beginning) else { return }
+            guard let beginning = try rows.elementWithSubkey(boundarySubkey(level, []), of: collection), try body(beginning) else { return }
         }
         try rows.forEachElement(in: boundaries(level, from: start.isEmpty ? first : start, to: end), of: collection, body)
     }

@@ -23,10 +23,10 @@ struct SortedSetCombination: Equatable, Sendable {
     var keys: [Key] = []
     var operation: SetOperation = .union
     var aggregate: Aggregate = .sum
-    /// These two apply only to `ZINTERCARD`, but are always encoded. A limit of 0 means no limit.
+    /// `countsOnly` and `countLimit` apply only to `ZINTERCARD`, but are always encoded. A limit of 0 means no limit.
     var countsOnly: Bool = false
     var countLimit: Int64 = 0
-    /// One for each key, or none.
+    /// The weight of each key. Empty if the request gave no `WEIGHTS`.
     var weights: [Score] = []
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -83,7 +83,7 @@ struct SortedSetCombination: Equatable, Sendable {
             // A member of a set has the score 1.
             let product =
                 (sources.collections[index]?.kind == .set ? 1 : Score(bytes: value).number) * sources.weights[index]
-            // Redis treats 0 * infinity as 0 only in an intersection's first source. Later it resets a sum, and MIN and MAX ignore it.
+            // In an intersection, Redis treats 0 * infinity as 0 only for the first source. Later it zeroes a sum; MIN and MAX ignore it.
             if product.isNaN, let earlier, operation == .intersection, sources.isAtLeastLevel4 { return aggregate == .sum ? 0 : earlier }
             let score = product.isNaN ? 0 : product
             // Of 0 and -0, Redis keeps the first.
@@ -125,7 +125,7 @@ struct SortedSetCombine: ReadOperation {
 
     private static func command(_ operation: SetOperation, complexity: String, _ summary: String) -> DataCommand {
         DataCommand(
-            "z\(operation.word)", arity: -3, [.readonly, .movableKeys], keys: .counted(at: 1, .readOnly, .access), .sortedSet,
+            "z\(operation.commandStem)", arity: -3, [.readonly, .movableKeys], keys: .counted(at: 1, .readOnly, .access), .sortedSet,
             since: "6.2.0", complexity: complexity, summary
         ) {
             let (combination, withScores) = try $0.combination(operation, stores: false)
@@ -163,7 +163,7 @@ struct SortedSetStoreCombined: WriteOperation {
 
     private static func command(_ operation: SetOperation, since: String, complexity: String, _ summary: String) -> DataCommand {
         DataCommand(
-            "z\(operation.word)store", arity: -4, .slowWrite + [.movableKeys],
+            "z\(operation.commandStem)store", arity: -4, .slowWrite + [.movableKeys],
             keys: .one(.overwrite, .update) + .counted(at: 2, .readOnly, .access), .sortedSet, since: since, complexity: complexity, summary
         ) {
             let combination = try $0.combination(operation, stores: true).combination
@@ -197,10 +197,10 @@ struct SortedSetStoreCombined: WriteOperation {
         }
     }
 
-    func events(for key: Key) -> [KeyEvent] { [.sortedSet("z\(combination.operation.word)store")] }
+    func events(for key: Key) -> [KeyEvent] { [.sortedSet("z\(combination.operation.commandStem)store")] }
 
     var redisCommand: CommandText {
-        let name = "Z\(combination.operation.word.uppercased())STORE"
+        let name = "Z\(combination.operation.commandStem.uppercased())STORE"
         let weights: CommandText = combination.weights.isEmpty ? "" : "WEIGHTS \(combination.weights.map(\.text))"
         let aggregate: CommandText =
             switch combination.aggregate {

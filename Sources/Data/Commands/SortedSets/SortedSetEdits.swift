@@ -126,8 +126,8 @@ struct SortedSetPop: PopOperation {
     var count: Int64 = 1
 
     static let commands: [DataCommand] = [
-        pop("zpopmin", takesHighest: false, "Removes and returns the members with the lowest scores."),
-        pop("zpopmax", takesHighest: true, "Removes and returns the members with the highest scores."),
+        popCommand("zpopmin", takesHighest: false, "Removes and returns the members with the lowest scores."),
+        popCommand("zpopmax", takesHighest: true, "Removes and returns the members with the highest scores."),
         blockingPop("bzpopmin", takesHighest: false, "Waits for a member, and removes and returns the one with the lowest score."),
         blockingPop("bzpopmax", takesHighest: true, "Waits for a member, and removes and returns the one with the highest score."),
         DataCommand(
@@ -144,7 +144,7 @@ struct SortedSetPop: PopOperation {
     ]
 
     /// `ZPOPMIN key [count]`
-    private static func pop(_ name: String, takesHighest: Bool, _ summary: String) -> DataCommand {
+    private static func popCommand(_ name: String, takesHighest: Bool, _ summary: String) -> DataCommand {
         DataCommand(name, arity: -2, .fastRemoval, keys: .readsAndDeletes, .sortedSet, since: "5.0.0", complexity: "O(M*log(N))", summary) {
             guard $0.count <= 3 else { throw RequestError.syntax }
             let count = try $0.optionalPopCount()
@@ -274,7 +274,7 @@ struct SortedSetRemoveRange: SteppedWrite {
         range.operands(&coder)
     }
 
-    /// If it takes several steps, `progress.numbers` holds the range's first rank and size. `progress.count` is the number removed.
+    /// Removes the next members. `progress.count` is the number removed so far; `progress.numbers` holds the range's first rank and size.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { return .integer(Int64(progress.count)) }
         var rest = range

@@ -101,7 +101,7 @@ struct SortedSetRange: Equatable, Sendable {
 // MARK: - Parsing
 
 extension SortedSetRange {
-    /// `start stop`, from `index` on.
+    /// Parses `start stop` from the arguments at `index`.
     init(_ request: CommandRequest, at index: Int, by order: Order, isReversed: Bool = false) throws(RequestError) {
         self.isReversed = isReversed
         // In a reversed range the upper bound comes first.
@@ -148,7 +148,7 @@ extension SortedSetRange.Bound<Bytes> {
 // MARK: - Reading
 
 extension SortedSetRange {
-    /// Redis scans sets up to this size linearly. In those, a range of names also works if the scores differ but ascend with the names.
+    /// The largest set that Redis scans linearly. In such a set, `BYLEX` also works with unequal scores, if they ascend with the names.
     private static let linearScanMax: Int = 128
     fileprivate static let skippedOneByOneMax: Int64 = 128
 
@@ -167,8 +167,8 @@ extension SortedSetRange {
             guard let entry = try RankIndex.entry(at: UInt64(isReversed ? size - 1 - first : first), in: set, rows) else { return nil }
             if isReversed { end = entry + [0] } else { start = entry }
         case .scores(let lower, let upper):
-            if lower.kind != .unbounded { start = Bytes(ordered: lower.value.order + (lower.kind == .exclusive ? 1 : 0)) }
-            if upper.kind != .unbounded { end = Bytes(ordered: upper.value.order + (upper.kind == .inclusive ? 1 : 0)) }
+            if lower.kind != .unbounded { start = Bytes(ordered: lower.value.sortKey + (lower.kind == .exclusive ? 1 : 0)) }
+            if upper.kind != .unbounded { end = Bytes(ordered: upper.value.sortKey + (upper.kind == .inclusive ? 1 : 0)) }
         case .names(let lower, let upper) where set.count <= Self.linearScanMax:
             let all = try rows.elements(in: RankIndex.subkeys(from: [], to: nil), of: set, limit: Self.linearScanMax)
             let run = all.map { RankIndex.entry(at: $0.subkey) }
@@ -195,7 +195,7 @@ extension ReadableRows {
     }
 
     /// Resolves a range to its subkeys, the number of elements to skip, and the number to take after those. Returns nil if it is empty.
-    func run(of range: SortedSetRange, in set: Collection) throws -> (subkeys: ElementRange, skipped: Int64, count: Int64)? {
+    func resolve(_ range: SortedSetRange, in set: Collection) throws -> (subkeys: ElementRange, skipped: Int64, count: Int64)? {
         guard range.offset >= 0, range.count != 0, var (subkeys, count) = try range.subkeys(in: set, self) else { return nil }
         if range.count > 0 { count = min(count, range.count) }
         guard range.offset > SortedSetRange.skippedOneByOneMax, range.order != .rank else { return (subkeys, range.offset, count) }
@@ -223,13 +223,13 @@ extension ReadableRows {
 
     /// Calls `body` with the element of each member's entry, until it returns false.
     func forEachElement(in range: SortedSetRange, of set: Collection, _ body: (Element) throws -> Bool) throws {
-        guard var run = try run(of: range, in: set).map(MemberRangeCursor.init) else { return }
+        guard var run = try resolve(range, in: set).map(MemberRangeCursor.init) else { return }
         try forEachElement(in: run.subkeys, of: set, expected: run.expectedCount) { element in try run.pass { try body(element) } }
     }
 
     /// Like `forEachElement`, but without copying the elements if the rows support that.
     func forEachElementInPlace(in range: SortedSetRange, of set: Collection, _ body: InPlaceElementVisitor) throws {
-        guard var run = try run(of: range, in: set).map(MemberRangeCursor.init) else { return }
+        guard var run = try resolve(range, in: set).map(MemberRangeCursor.init) else { return }
         if range.order == .rank { try expectToRead(elementCount: UInt64(clamping: run.rest)) }
         if try tryReadingInPlace(run.subkeys, of: set.id, { subkey, value in run.pass { body(subkey, value) } }) { return }
         try forEachElement(in: run.subkeys, of: set, expected: run.expectedCount) { element in

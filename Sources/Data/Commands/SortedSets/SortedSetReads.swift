@@ -147,12 +147,12 @@ struct SortedSetStoreRange: WriteOperation {
         return try rows.storeSortedSet(members ?? [], at: destination, slot: context.slot)
     }
 
-    /// `progress.count` is the number of source entries visited so far.
+    /// Copies the next page of the range into a draft. `progress.count` is the number of source entries visited so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
         let set = try rows.collection(of: source, .sortedSet)
         return try SortedSetDraft.proceed(&progress, for: destination, on: &rows, slot: context.slot) { draft, progress, rows in
-            guard let set, let run = try rows.run(of: range, in: set) else { return true }
+            guard let set, let run = try rows.resolve(range, in: set) else { return true }
             let limit = Int(min(run.count, .max - run.skipped) + run.skipped) - progress.count
             let (page, isLast) = try progress.page(of: run.subkeys, set, in: rows, work: Work.write, limit: limit)
             for entry in page.dropFirst(max(Int(run.skipped) - progress.count, 0)) {

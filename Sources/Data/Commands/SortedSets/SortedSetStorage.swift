@@ -31,7 +31,7 @@ struct ScoredRangeRemoval {
 
 /// Sorted set operations. A sorted set has one element per member, holding its score, plus the elements of `RankIndex`.
 extension OpenCollection {
-    /// `old` is the member's current score; nil for a new member.
+    /// Sets a member's score, and updates the rank index. `old` is its current score, or nil for a new member.
     mutating func setScore(_ score: Score, of member: Bytes, insteadOf old: Score?, in rows: inout some Rows) throws {
         if let old {
             try RankIndex.change(RankIndex.Change(score: old, member: member, isInsertion: false), in: &self, &rows)

@@ -7,7 +7,7 @@ struct Sort: ReadOperation {
     var isDescending: Bool = false
     var isByText: Bool = false
     var offset: Int64 = 0
-    /// A negative count takes all.
+    /// The count of `LIMIT`. Negative means all elements.
     var count: Int64 = -1
     var isUnsorted: Bool = false
     /// Whether a set's members are sorted by their bytes even if no order is requested. As in Redis, this is for scripts and `STORE`.

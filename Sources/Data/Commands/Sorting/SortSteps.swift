@@ -12,8 +12,8 @@ struct SortSteps {
 
     private static let tag: UInt8 = 2
 
-    /// If a weight plus its element is longer, the sort runs in a single step. Many elements may share one weight, and its copies could
-    /// fill the disk.
+    /// The longest weight plus element that is sorted in steps; a longer one makes the sort run in a single step. Many elements may share
+    /// one long weight, and its copies could fill the disk.
     private static let entryBytesMax: Int = 1024
 
     /// The result of processing one element.
@@ -66,7 +66,7 @@ struct SortSteps {
 
     private func drop(_ list: OpenCollection, from rows: inout some Rows) {
         var draft = list.header
-        // Include the temporary elements: the count decides whether the elements are deleted immediately.
+        // Count the temporary sort entries too, since the count decides whether the elements are deleted immediately.
         draft.count += source.count
         rows.removeElements(of: draft)
     }

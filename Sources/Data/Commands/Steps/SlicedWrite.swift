@@ -4,7 +4,6 @@ import DecreeRows
 protocol SlicedWrite: WriteOperation {
     associatedtype Item
     var items: [Item] { get set }
-    /// The work per item.
     var itemWork: Int { get }
     /// The number of adjacent items that must stay in the same slice.
     var groupCount: Int { get }

@@ -15,7 +15,7 @@ extension WriteOperation {
     func applyIfShort(_ progress: inout WriteProgress, to rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let limit = WorkLimit(progress.workLeft)
         defer { progress.workLeft = limit.workLeft }
-        guard let (outcome, changes) = try staged(over: rows, limit: limit, in: context) else {
+        guard let (outcome, changes) = try tryApplying(over: rows, limit: limit, in: context) else {
             progress.phase = 1
             return nil
         }
@@ -23,7 +23,7 @@ extension WriteOperation {
         return outcome
     }
 
-    private func staged(over rows: some Rows, limit: WorkLimit, in context: OperationContext) throws -> (Outcome, StagedChanges)? {
+    private func tryApplying(over rows: some Rows, limit: WorkLimit, in context: OperationContext) throws -> (Outcome, StagedChanges)? {
         var staged = StagedRows(over: rows, limit: limit)
         do { return (try apply(to: &staged, in: context), staged.changes) } catch is TooMuchWork { return nil }
     }

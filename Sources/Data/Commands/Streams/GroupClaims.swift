@@ -83,7 +83,7 @@ struct GroupClaim: WriteOperation {
         guard var open = try OpenGroup(group, at: key, in: rows) else { return .failed(.noGroup) }
         var claimed: [Outcome] = []
         var budget = context.budget
-        var reads = SharedReads<StreamID, Outcome>()
+        var reads = CommandReadCache<StreamID, Outcome>()
         for id in ids {
             guard case .claimed(let entry) = try claim(id, &open, &rows, in: context) else { continue }
             if !returnsOnlyIDs { try budget.spend(entry.value.count) }

@@ -16,7 +16,7 @@ extension DataCommand {
 struct GroupSetID: WriteOperation {
     var key: Key = []
     var createsGroup: Bool = false
-    /// `.last` stands for the stream's last ID.
+    /// The group's new last delivered ID. `.last` stands for the stream's last ID.
     var last: StreamID = .zero
     var readCount: Int64?
     var createsStream: Bool = false

@@ -6,7 +6,7 @@ package struct GroupRead: WriteOperation {
     var keys: [Key] = []
     var count: Int64?
     var skipsAcknowledgement: Bool = false
-    /// One for each key. `.last` asks for new entries, and any other ID for the consumer's pending entries after it.
+    /// An ID for each key. `.last` asks for new entries, and any other ID for the consumer's pending entries after it.
     var ids: [StreamID] = []
     var group: Bytes = []
     var consumer: Bytes = []
@@ -28,14 +28,14 @@ package struct GroupRead: WriteOperation {
 
     package var readsPending: Bool { ids.contains { $0 != .last } }
 
-    /// The code number of the variant that clients send.
+    /// The operation code of a read as parsed from a client's request, without `countsRedelivery`.
     package static let number: UInt8 = 102
 
     package var code: OperationCode { countsRedelivery ? .collection(108, level: 3) : .collection(Self.number) }
     package var name: String { countsRedelivery ? "group read again" : "group read" }
     package var variants: [GroupRead] { [GroupRead(), GroupRead(countsRedelivery: true)] }
     package var mayAnswerManyElements: Bool { true }
-    /// With several keys or pending entries, a full answer would end at a different entry in steps.
+    /// False for several keys or for pending entries: steps would truncate an oversized answer at a different entry than `apply`.
     package var hasSameEffectInSteps: Bool { keys.count == 1 && !readsPending }
 
     package mutating func operands(_ coder: inout OperandCoder) {
@@ -179,7 +179,7 @@ package struct GroupRead: WriteOperation {
             open.state.readCount = nil
         }
         open.state.last = last
-        // Derive an unknown count from the first entry, or it would depend on where a step ends.
+        // Derive an unknown read count from the first delivered entry. Otherwise it would depend on where a step ends.
         if open.state.readCount == nil, !context.isBelowLevel3 {
             open.state.readCount = try rows.addedCount(upTo: entries[0].streamID, in: stream)?.reduced(by: 1)
         }
@@ -275,7 +275,7 @@ struct GroupPending: ReadOperation {
     var group: Bytes = []
     var first: StreamID = .zero
     var last: StreamID = .zero
-    /// Nil asks for the summary.
+    /// The most entries to return. Nil asks for the summary form instead.
     var count: Int64?
     var idleMin: Int64 = 0
     var consumer: Bytes?

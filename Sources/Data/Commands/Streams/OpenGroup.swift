@@ -45,7 +45,7 @@ struct OpenGroup {
         stream.header.streamState.groupCount = stream.header.streamState.groupCount.reduced(by: 1)
     }
 
-    /// Creates the consumer if it does not exist.
+    /// Applies `change` to a consumer, which is first created if it does not exist.
     mutating func changeConsumer(_ consumer: Bytes, in rows: inout some Rows, _ change: (inout StreamConsumer) -> Void) throws {
         let subkey = StreamSubkey.consumer(consumer, of: name)
         let old = try rows.element(subkey, of: stream.header)

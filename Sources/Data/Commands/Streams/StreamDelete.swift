@@ -56,7 +56,7 @@ struct StreamDelete: SteppedWrite {
         coder.streamIDs(&ids)
     }
 
-    /// `progress.numbers` holds the effects so far.
+    /// Removes the next IDs. `progress.numbers` holds the `Effect` of each ID so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var stream = try OpenCollection(existing: key, .stream, in: rows) else {
             return .integers(ids.map { _ in Effect.notFound.rawValue })

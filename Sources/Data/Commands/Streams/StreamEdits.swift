@@ -65,7 +65,7 @@ struct StreamAdd: SteppedWrite {
         coder.strings(&fields)
     }
 
-    /// Phase 0 adds the entry. Later steps only trim.
+    /// Runs one step. The first step adds the entry, and every step trims.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         if onlyIfExists, try rows.collection(of: key, .stream) == nil { return .value(nil) }
         var stream = try OpenCollection(key, .stream, in: rows)

@@ -48,7 +48,7 @@ struct StreamRange: ReadOperation {
 package struct StreamRead: ReadOperation {
     var keys: [Key] = []
     var count: Int64?
-    /// One for each key. `.last` stands for the stream's last ID, and `.lastEntry` asks for its last entry.
+    /// The ID to read after, for each key. `.last` stands for the stream's last ID, and `.lastEntry` asks for its last entry.
     package var ids: [StreamID] = []
 
     package static let commands: [DataCommand] = .single(

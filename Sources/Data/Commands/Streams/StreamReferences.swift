@@ -4,10 +4,10 @@ import DecreeRows
 struct StreamReferences {
     /// The raw values are part of the log format.
     enum Policy: UInt8 {
-        /// A removed entry stays pending.
+        /// `KEEPREF`: a removed entry stays in the groups' pending lists.
         case keep = 0
         case delete = 1
-        /// An entry stays until every group has read and acknowledged it.
+        /// `ACKED`: an entry is removed only after every group has read and acknowledged it.
         case onlyAcknowledged = 2
 
         static let names: KeyValuePairs<StaticString, Policy> = ["KEEPREF": .keep, "DELREF": .delete, "ACKED": .onlyAcknowledged]
@@ -56,7 +56,7 @@ extension OpenCollection {
         return true
     }
 
-    /// False if the stream has no such entry.
+    /// Removes an entry. Returns false if the stream has no such entry.
     mutating func removeEntry(_ id: StreamID, from rows: inout some Rows) throws -> Bool {
         guard let entry: Element = try rows.entry(id, of: header) else { return false }
         try remove(entry, from: &rows)

@@ -37,7 +37,7 @@ enum StreamSubkey {
     static func group(_ group: Bytes) -> Bytes { [2] + group }
     static func consumer(_ consumer: Bytes, of group: Bytes) -> Bytes { [3] + counted(group) + consumer }
 
-    /// An entry that was delivered and not acknowledged is listed twice: for its group, and for its consumer.
+    /// Returns a pending entry's subkey in the group's list, or in `consumer`'s list if given. Each pending entry is in both.
     static func pending(_ id: StreamID, of group: Bytes, _ consumer: Bytes? = nil) -> Bytes {
         consumer.map { [5] + counted(group) + counted($0) + id.bytes } ?? [4] + counted(group) + id.bytes
     }
@@ -61,7 +61,7 @@ enum StreamSubkey {
 }
 
 extension Element {
-    /// The subkeys of entries and of pending entries end with the ID.
+    /// The ID of an entry or a pending entry, taken from the end of its subkey.
     var streamID: StreamID { StreamID(bytes: subkey, at: subkey.count - 16) }
 
     /// An entry as `XRANGE` returns it.
@@ -117,7 +117,7 @@ extension StreamGroup {
 /// The value of a consumer's element.
 struct StreamConsumer {
     var seenAt: UInt64
-    /// When it last got an entry; 0 if never.
+    /// When the consumer last received an entry; 0 if never.
     var activeAt: UInt64 = 0
     var pendingCount: UInt64 = 0
 
@@ -210,11 +210,11 @@ extension ReadableRows {
         let isCountExact = stream.count == 0 || state.removed == .zero || state.removed < group.last
         let lag = try ((isCountExact ? group.readCount : nil) ?? addedCount(upTo: group.last, in: stream)).map(
             state.addedCount.reduced(by:))
-        // Unread entries that have been trimmed are no lag either. All that remain are unread then.
+        // Trimmed entries don't count as lag, so the lag is at most the stream's length.
         return rules >= .eighth ? lag.map { min($0, stream.count) } : lag
     }
 
-    /// Whether any entry after `last` may have been deleted, or trimmed so that `next` has become the first.
+    /// Whether entries between `last` and `next` may be missing: one after `last` was deleted, or trimming made `next` the first entry.
     func mayHaveRemoved(after last: StreamID, before next: StreamID, in stream: Collection) throws -> Bool {
         let state = stream.streamState
         return try state.removed > last || state.addedCount > stream.count && firstEntry(of: stream)?.streamID == next

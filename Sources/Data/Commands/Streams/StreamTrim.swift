@@ -132,8 +132,8 @@ struct StreamTrimming: Equatable {
         return isLast
     }
 
-    /// With `~`, only one in this many additions scans past the pending entries, or each would take time proportional to the backlog.
-    /// `limit` must cover the additions in between. A power of two still comes due while the backlog changes.
+    /// Returns how many `XADD … ~` commands pass between scans past the pending entries, which cost time proportional to the backlog. It is
+    /// at most half of `limit`, so that trimming keeps up, and a power of two, so that a scan is still due as the backlog changes.
     private func fullScanInterval(_ references: StreamReferences) -> UInt64 {
         guard references.pendingCount > Self.entriesPerBlock, limit > 1 else { return 1 }
         return 1 << (63 - min(references.pendingCount, UInt64(limit) / 2).leadingZeroBitCount)
@@ -170,12 +170,12 @@ extension StreamTrimming {
             : .before(try options.request.streamID(try options.next()))
         // With `MAXLEN ~ 0`, Redis also removes the last, partial block.
         trimsWholeBlocks = isApproximate && rule != .length(0)
-        // Redis has the same default, so that no command takes long.
+        // Use Redis's default limit, which keeps each command short.
         limit = isApproximate ? 100 * Self.entriesPerBlock : 0
         try takeLimit(from: &options)
     }
 
-    /// `LIMIT count`, which may also follow the policy.
+    /// Parses `LIMIT count` if it comes next. It may follow either the threshold or the policy.
     mutating func takeLimit(from options: inout CommandOptions) throws(RequestError) {
         guard options.take("LIMIT", operands: 1) else { return }
         guard limit > 0 else { throw RequestError("ERR syntax error, LIMIT cannot be used without the special ~ option") }

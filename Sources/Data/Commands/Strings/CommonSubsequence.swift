@@ -20,7 +20,7 @@ struct CommonSubsequence {
     private let rows: [UInt64]
     let length: Int
 
-    /// Nil if the values are too long to be compared.
+    /// Computes the subsequence. Returns nil if the table would exceed `cellsMax`.
     init?(_ one: [UInt8], _ other: [UInt8]) {
         guard (one.count + 1) * (other.count + 1) <= Self.cellsMax else { return nil }
         self.one = one

@@ -62,7 +62,7 @@ struct IncrementDecimal: WriteOperation {
     var key: Key = []
     /// The text of a `DecimalNumber`.
     var amount: Bytes = []
-    /// As in `Append`.
+    /// The longest result that the proposer's settings allow, as in `Append`.
     var resultBytesMax: UInt32 = .max
 
     static let commands: [DataCommand] = .single(

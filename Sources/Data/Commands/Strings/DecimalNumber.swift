@@ -76,7 +76,7 @@ struct DecimalNumber: Hashable, Sendable {
         return isNegative ? -size : size
     }
 
-    /// Nil if the sum is not finite.
+    /// Returns the exact sum, or nil if it is infinite or out of range.
     static func + (left: DecimalNumber, right: DecimalNumber) -> DecimalNumber? {
         guard !left.isInfinite, !right.isInfinite else { return nil }
         if left.digits.isEmpty { return right }
@@ -110,7 +110,7 @@ struct DecimalNumber: Hashable, Sendable {
         return longer
     }
 
-    /// Requires `one` >= `other`.
+    /// Returns the digits of `one` - `other`. Requires `one` >= `other`.
     private static func subtracted(_ one: [UInt8], _ other: [UInt8]) -> [UInt8] {
         var rest = one
         let shift = one.count - other.count

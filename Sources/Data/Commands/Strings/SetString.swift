@@ -27,7 +27,7 @@ package struct SetString: WriteOperation {
 
     package var key: Key
     package var value: Bytes
-    /// Nil if all options have their defaults.
+    /// The boxed options; nil if all of them have their defaults.
     private var box: Box?
 
     package init(
@@ -46,7 +46,7 @@ package struct SetString: WriteOperation {
 
     package var condition: Condition { options.condition }
     package var returnsPrevious: Bool { options.returnsPrevious }
-    /// Nil has the same effect as `unlimited`, but gives a shorter entry that needs no timestamp.
+    /// The key's new TTL. Nil has the same effect as `unlimited`, but gives a shorter log entry that needs no timestamp.
     package var timeToLive: TimeToLive? { options.timeToLive }
 
     /// A copy of this write with the feature level 3 behavior of `KEEPTTL`. Nil without `KEEPTTL`.
@@ -68,7 +68,7 @@ package struct SetString: WriteOperation {
         DataCommand(
             "getset", arity: 3, .fastWrite, keys: .readsAndUpdates, .string, since: "1.0.0",
             "Returns the previous value of a key after setting it to a new value."
-        ) { .write(SetString(key: try $0.key(1), value: try $0.value(2), returnsPrevious: true), previous) },
+        ) { .write(SetString(key: try $0.key(1), value: try $0.value(2), returnsPrevious: true), previousValueForm) },
         expiring("setex", .seconds, since: "2.0.0", "Sets the value of a key, which expires after so many seconds."),
         expiring("psetex", .milliseconds, since: "2.6.0", "Sets the value of a key, which expires after so many milliseconds."),
     ]
@@ -92,34 +92,34 @@ package struct SetString: WriteOperation {
             let compared = CompareAndSet(
                 key: set.key, value: set.value, comparison: comparison, returnsPrevious: options.returnsPrevious,
                 timeToLive: options.timeToLive ?? .unlimited)
-            return .write(compared, options.returnsPrevious ? previous : .okOrNull)
+            return .write(compared, options.returnsPrevious ? previousValueForm : .okOrNull)
         }
         set.options = options
-        return .write(set, options.returnsPrevious ? previous : .okOrNull)
+        return .write(set, options.returnsPrevious ? previousValueForm : .okOrNull)
     }
 
     private static func options(of request: CommandRequest, _ comparison: inout ValueComparison?) throws(RequestError) -> Options {
         var options = Options()
-        var words = request.options(from: 3)
-        while words.hasMore {
-            if words.take("GET") {
+        var arguments = request.options(from: 3)
+        while arguments.hasMore {
+            if arguments.take("GET") {
                 options.returnsPrevious = true
-            } else if let timeToLive = words.take("KEEPTTL") ? .unchanged : try words.timeToLive() {
+            } else if let timeToLive = arguments.take("KEEPTTL") ? .unchanged : try arguments.timeToLive() {
                 guard options.timeToLive == nil else { throw .syntax }
                 options.timeToLive = timeToLive
-            } else if let condition = try Condition(&words) {
+            } else if let condition = try Condition(&arguments) {
                 // The same condition may be repeated.
                 guard options.condition == .always || options.condition == condition else { throw .syntax }
                 options.condition = condition
             } else {
-                guard let next = try ValueComparison(parsing: &words), next.kind == comparison?.kind ?? next.kind else { throw .syntax }
+                guard let next = try ValueComparison(parsing: &arguments), next.kind == comparison?.kind ?? next.kind else { throw .syntax }
                 comparison = next
             }
         }
         return options
     }
 
-    private static let previous = ReplyForm { if case .set(_, let previous) = $0 { .string(previous) } else { nil } }
+    private static let previousValueForm = ReplyForm { if case .set(_, let previous) = $0 { .string(previous) } else { nil } }
 
     package static let kindWithTTL: UInt8 = 19
 
@@ -180,7 +180,7 @@ package struct SetString: WriteOperation {
         self.options = options
     }
 
-    /// Reads the row only if the condition or the client needs it.
+    /// Sets the value. It reads the old row only if the condition or the `GET` option needs it.
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         let options = options
         let previous = options.returnsPrevious ? try rows.value(of: key) : nil
@@ -235,14 +235,14 @@ package struct SetString: WriteOperation {
 
 extension SetString.Condition {
     /// `NX | XX | IFEQ value`. Nil if something else comes next.
-    fileprivate init?(_ words: inout CommandOptions) throws(RequestError) {
-        if words.take("NX") {
+    fileprivate init?(_ arguments: inout CommandOptions) throws(RequestError) {
+        if arguments.take("NX") {
             self = .ifAbsent
-        } else if words.take("XX") {
+        } else if arguments.take("XX") {
             self = .ifPresent
         } else {
-            guard words.take("IFEQ") else { return nil }
-            self = .ifEqual(try words.value())
+            guard arguments.take("IFEQ") else { return nil }
+            self = .ifEqual(try arguments.value())
         }
     }
 }

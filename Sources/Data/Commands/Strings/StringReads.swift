@@ -19,7 +19,7 @@ package struct GetStrings: ReadOperation, SplitsByShard {
 
     package func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         var budget = context.budget
-        var reads = SharedReads<Key, Bytes>()
+        var reads = CommandReadCache<Key, Bytes>()
         return .values(
             try keys.map { key in
                 let value: Bytes?
@@ -139,7 +139,7 @@ struct CompareStrings: ReadOperation {
 
     var code: OperationCode { .kind(13) }
     var isLinear: Bool { false }
-    /// The work is the product of the two lengths, but the log's work limit would count only their sum.
+    /// `LCS` may run as a procedure: its cost is the product of the two lengths, but the log's work limit would count only their sum.
     var hasProcedureFallback: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {

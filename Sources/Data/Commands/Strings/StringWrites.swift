@@ -207,7 +207,7 @@ package struct DeleteIfEqual: WriteOperation {
         .integer(try rows.value(of: key) == expected && rows.remove(key) ? 1 : 0)
     }
 
-    /// Applies only if an earlier command of the same transaction wrote the key.
+    /// A delete writes no key, so this event is used only if an earlier command of the same transaction wrote the key.
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
     package func text(_ quoted: Quoting) -> String { "DELIFEQ \(quoted(key)) \(quoted(expected))" }
 

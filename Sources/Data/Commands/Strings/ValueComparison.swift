@@ -20,7 +20,7 @@ struct ValueComparison: Equatable {
         coder.string(&operand)
     }
 
-    /// A key that does not exist differs from every value.
+    /// Whether the condition holds for `value`. Nil, for a missing key, differs from every value.
     func holds(for value: Bytes?) -> Bool {
         switch kind {
         case .differs: value != operand
@@ -145,7 +145,7 @@ struct CompareAndDelete: WriteOperation {
         return .integer(try rows.remove(key) ? 1 : 0)
     }
 
-    /// Applies only if an earlier command of the same transaction wrote the key.
+    /// A delete writes no key, so this event is used only if an earlier command of the same transaction wrote the key.
     func events(for key: Key) -> [KeyEvent] { [.string("set")] }
     func events(forRemoved key: Key) -> [KeyEvent] { [.del] }
 

@@ -1,7 +1,7 @@
 /// Caches one command's reads by name. A short request can name a long value a million times. With this cache, the answer holds that value
 /// in memory only once, so it can be measured and refused.
-struct SharedReads<Name: Hashable, Value> {
-    /// Caching starts after this many bytes. Below that, copies cost less than a dictionary.
+struct CommandReadCache<Name: Hashable, Value> {
+    /// Caching starts once this many bytes have been read. Below that, repeated copies cost less than a dictionary.
     private static var copiedBytesMax: Int { 1 << 20 }
 
     private var copiedBytes: Int = 0
