@@ -5,28 +5,28 @@ package import DecreeShardState
 
 /// The interface through which scripts use the gateway's command table and ACLs.
 package protocol CommandPort: AnyObject, Sendable {
-    /// The command with this name, regardless of subcommands.
+    /// Returns the description of the top-level command with this name, or nil if it is unknown.
     func description(of name: UnsafeRawBufferPointer) -> CommandDescription?
     /// Returns the flags and role of the request's command or subcommand, or nil if it is unknown. Throws for invalid arguments.
     func command(of arguments: Arguments) throws(RequestError) -> (flags: [CommandDescription.Flag], role: ScriptRole?)?
     /// Returns the ACL error, or nil if the user may send the request. With `logs`, a denial is added to the ACL log.
     func denial(of arguments: Arguments, in database: Database, user: String, logs: Bool) -> RequestError?
-    /// Answers a command whose role is `node`.
+    /// Answers a command that needs the node's state but no keys, such as `INFO` or `PUBSUB`.
     func reply(to arguments: Arguments) -> Reply
-    /// How `MONITOR` shows a script's command, without the time.
+    /// Formats a script's command as a line of `MONITOR` output, without the timestamp.
     func monitorLine(of arguments: Arguments, in database: Database) -> String
     /// How many subscribers would get the message now.
     func receiverCount(of publication: Publication) -> Int
 }
 
-/// How a procedure carries out a command.
+/// How a command is executed when a script, or a transaction that the leader runs, calls it.
 package enum ScriptRole: Sendable {
     case data(DataCommand)
     case evaluate(Script.Reference)
     case callFunction(isReadOnly: Bool)
     case select
     case publish(isSharded: Bool)
-    /// The node that runs the script answers.
+    /// The node that runs the script answers from its own state, as for `INFO`.
     case node
     /// The command needs neither rows nor a connection.
     case reply(@Sendable (Arguments, CommandParser) -> Reply)

@@ -33,8 +33,8 @@ struct CrossShardRun {
             ?? CrossShardResult(outcome: outcome, writes: rows.effects(of: writes, over: found))
     }
 
-    /// Returns the result for a transaction that has only single-element pops, or nil for any other. Such pops may come from several
-    /// clients (`PerKeyWriteQueues`), so each stays a separate write on the key that it popped from, with its own event and position.
+    /// Returns the result if the transaction consists only of single-element pops, and otherwise nil. The pops may be a batch from several
+    /// clients (`PerKeyWriteQueues`), so each stays a separate write, with its own keyspace event and position in the batch.
     private func pops(of whole: Transaction, _ outcomes: [Outcome], _ outcome: Outcome) -> CrossShardResult? {
         var writes: [AnyWrite] = []
         var positions: [UInt32] = []

@@ -4,17 +4,16 @@ import DecreeRows
 import DecreeShardState
 import NIOCore
 
-/// The rows of a cross-shard run. The run's thread blocks while the event loop fetches them (`ProcedureRows`).
+/// Fetches and caches rows for a cross-shard command. The command's thread blocks while the event loop fetches them (`ProcedureRows`).
 final class FetchedRows {
     let featureLevel: UInt16
     private let thread: any ScriptThread
     private let rows: NIOLoopBound<any ProcedureRows>
-    /// The rows fetched so far.
     private var known: [Key: FetchedRow] = [:]
-    /// The elements of fully prefetched collections, by collection ID.
+    /// The elements of the collections that were prefetched in full.
     private var whole: [UInt64: [Element]] = [:]
     private(set) var waitedTime: TimeAmount = .zero
-    /// Whether a key was assumed to be absent without being read. The run's result is then discarded.
+    /// Whether the run was told that a key is absent although the key was never fetched. The run's result is then discarded.
     private(set) var hasGuessed: Bool = false
 
     init(_ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, thread: any ScriptThread) {

@@ -7,7 +7,7 @@ import DecreeShardState
 final class FoundRows: ReadableRows {
     let time: UInt64
     private let source: RowSource
-    /// The read set, which must be unchanged when the procedure's effects are applied from the log.
+    /// The keys and rows read so far. They must still be unchanged when the procedure's effects are applied from the log.
     private(set) var all: [ProcedureResult.KeyAndRow] = []
     private var index = KeyListIndex()
     /// The databases that a flush has emptied. A nil element means all databases.
@@ -15,7 +15,7 @@ final class FoundRows: ReadableRows {
     /// The keys that a trial run looked up but that were not loaded. Nil outside a trial run.
     private var missed: [Key]?
 
-    /// Limits a batch, so that one read does not keep a shard's table busy for long.
+    /// The most keys to load in one request, so that a single read does not keep a shard's table busy for long.
     private static let keysPerBatch: Int = 256
 
     init(at time: UInt64, source: RowSource) {
@@ -39,8 +39,8 @@ final class FoundRows: ReadableRows {
         return row
     }
 
-    /// Prefetches the keys that a `SORT`'s patterns name, since each would otherwise cost a round trip. A first trial run treats them as
-    /// absent, and records which they are. A second one has the weights, and finds the keys of the results.
+    /// Prefetches the keys that the `BY` and `GET` patterns of a `SORT` refer to, to save a round trip for each. Two trial runs of the
+    /// command collect them: the first finds the keys of the sort weights, and the second those of the results.
     func prefetchPatternKeys(of command: Command, on staged: StagedRows, _ interpreter: Interpreter) throws {
         guard command.operation?.hasKeyPatterns == true else { return }
         try find(command.usedKeys)
@@ -94,10 +94,10 @@ final class FoundRows: ReadableRows {
         try source.elements(in: range, of: collection, limit: limit)
     }
 
-    /// Always 0: the collections that a procedure creates are staged over these rows.
+    /// Always 0, because this type creates no collections. The `StagedRows` layered over it hold the procedure's new ones.
     var nextCollection: UInt64 { 0 }
 
-    // These are stubs. Queries about all keys go to the table itself.
+    // The members below are stubs, because queries over the whole keyspace go directly to the shard's table.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] { [] }
     var count: UInt64 { 0 }
     var others: OtherDatabaseKeyCounts { OtherDatabaseKeyCounts() }

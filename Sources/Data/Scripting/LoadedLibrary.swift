@@ -62,7 +62,7 @@ package enum LoadedLibrary: Sendable {
     }
 }
 
-/// Limits the time spent compiling a script or loading a library. Neither can access keys.
+/// The Lua callbacks for compiling a script or loading a library. They enforce a time limit, and refuse all commands.
 final class LoadingCaller: ScriptCaller {
     private let engine: ScriptEngine
     private let endsAt: NIODeadline

@@ -1,16 +1,16 @@
 package import DecreeRows
 package import DecreeShardState
 
-/// A procedure's reply as stored in the log: the reply itself in RESP, and notes for the client's node.
+/// A procedure's reply as stored in the log: the RESP reply, and metadata (*notes*) for the client's node, such as messages to publish.
 package struct ProcedureReply {
     /// The keys that the procedure read, for a client that uses key tracking.
     package struct Reads {
-        /// The procedure's `tracker`.
+        /// The token that identifies the `CLIENT TRACKING` client, copied from `Procedure.tracker`.
         package let tracker: UInt64
         package let keys: [Key]
     }
 
-    /// To be published once the effects are durable.
+    /// The Pub/Sub messages to publish once the procedure's writes are durable.
     package internal(set) var publications: [Publication] = []
     /// For each publication of a transaction, the index of the request that made it. Empty below feature level 6.
     package internal(set) var origins: [Int] = []
@@ -22,14 +22,14 @@ package struct ProcedureReply {
     package internal(set) var reply: [UInt8] = []
 }
 
-/// The encoding: count of notes, each with its `Kind` u8; then the reply.
+/// The encoding is the number of notes, then each note as a `Kind` byte and a payload, and then the RESP reply.
 extension ProcedureReply: ByteForm {
     private enum Kind: UInt8 {
-        /// The channel and the payload follow.
+        /// A Pub/Sub message. Its channel and its payload follow.
         case message, shardedMessage
-        /// From feature level 3 on. The tracker u64 and a list of keys follow.
+        /// The keys that were read: the tracker as a u64, then a list of keys. Written from feature level 3 on.
         case reads
-        /// Written only if `Procedure.notes` asks. Their payloads are nothing, a list of varints, and counted bytes, respectively.
+        /// Written only if `Procedure.notes` requests them. Their payloads are, in order: none, a list of varints, and counted bytes.
         case couldBeRead, origins, calls
     }
 

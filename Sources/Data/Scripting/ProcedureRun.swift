@@ -21,7 +21,7 @@ final class ProcedureRun {
     let engine: ScriptEngine
     private let machine: ScriptMachine
 
-    /// The scripts that the client's node knows, by their hashes.
+    /// The scripts that the client's node sent with the procedure, by their hashes.
     private lazy var sources: [Bytes: Procedure.Source] = Dictionary(procedure.sources.map { ($0.hash, $0) }) { first, _ in first }
 
     private let found: FoundRows
@@ -33,7 +33,7 @@ final class ProcedureRun {
     /// The approximate size of `writes` and of the publications.
     private var effectByteCount: Int = 0
     private var deletesAll = false
-    /// For each database that a cross-shard run flushed individually, the number of keys that `rows` had added to it by then.
+    /// For each database that a cross-shard run emptied with `FLUSHDB`, how many keys the run had added to it before that flush.
     private var emptied: [Database: Int64] = [:]
     private var isUnavailable = false
 
@@ -45,9 +45,9 @@ final class ProcedureRun {
     private let startedAt: NIODeadline
     private var chargedSteps: Int = 0
     private var scanPageSizer = ScanPageSizer()
-    /// The procedure's running time when a row was first guessed (`FetchedRows.hasGuessed`).
+    /// How long the procedure had been running when it was first seen to be a dry run (`FetchedRows.hasGuessed`).
     private var firstGuessAt: TimeAmount?
-    /// The number of `SCRIPT KILL` calls, as read by the caller. That way a kill also ends a run that is still waiting for its thread.
+    /// The node's count of `SCRIPT KILL` calls when this run was submitted. Any later call ends the run, even while it waits for a thread.
     private let killCount: Int
     /// Why the procedure was aborted, if it was.
     private var stopReason: String?
@@ -56,17 +56,17 @@ final class ProcedureRun {
 
     /// The assumed maximum size of a row in the read set, without its key. A collection's row is the longest.
     private static let expectedRowBytesMax: Int = 512
-    /// How many bytes of a procedure's commands `MONITOR` shows. They are logged with its reply.
+    /// Limits the `MONITOR` output of one procedure, because that output is stored in the log with the reply.
     private static let monitorBytesMax = 64 << 10
     // The steps charged for each request. A step is about one Lua instruction.
     private static let requestSteps: Int = 300
     /// The steps charged for a read whose work may be superlinear in its rows. This exceeds a script's budget on the event loop.
     private static let costlyReadSteps: Int = 6000
     private static let inputBytesPerStep: Int = 16
-    /// The bounds on a step's duration. Steps understate the cost of some commands and instructions, so elapsed time is charged as steps
-    /// too. A step lasts as long as one clock read, so a script takes the same path under an emulator or a profiler.
+    /// The bounds on the assumed duration of a step. Elapsed time is converted to steps and charged too, since step counts understate some
+    /// costs. A step is taken to last one clock read, so that a slowdown by an emulator or a profiler does not use up the budget.
     private static let nanosecondsPerStep: ClosedRange<Int64> = 25...2500
-    /// The time limit once a row was guessed. A key that is wrongly assumed to be absent may keep a script in a loop.
+    /// The time limit of a dry run, in which unfetched keys are reported as absent. A wrongly absent key may make a script loop for ever.
     private static let dryRunTimeMax: TimeAmount = .milliseconds(250)
 
     init(
@@ -115,7 +115,7 @@ final class ProcedureRun {
         } else {
             guard charge(0, after: elapsed) else { return nil }
         }
-        // A script can return any error. Alter this one, or the client's node would take it as the signal to rerun the script.
+        // If the script itself returned the internal "needs another shard" error, change a byte, or the client's node would rerun it.
         if reply == Procedure.needsOtherShardReply { reply[reply.count - 3] = UInt8(ascii: ".") }
         return result(answering: reply)
     }
@@ -140,7 +140,7 @@ final class ProcedureRun {
         return stopped(because: "what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound)")
     }
 
-    /// Like `result`, for a cross-shard run.
+    /// Runs the procedure across shards, and returns its reply and the row writes for the shards. Returns nil if rows could not be read.
     func crossShardResult() -> CrossShardResult? {
         guard let effects = result()?.writesAndReply,
             let writes = effects.writes.isEmpty ? [] : try? rows.effects(of: effects.writes, over: found)
@@ -206,7 +206,7 @@ final class ProcedureRun {
             try checkMemory(effectByteCount)
             let publication = try Publication(request: arguments, isSharded: isSharded)
             answer.publications.append(publication)
-            // The count may be specific to this node: only the script's effects are logged, so no other replica recomputes it.
+            // A node-specific count is safe here: only the script's effects are logged, so no other replica recomputes the count.
             return .integer(Int64(engine.commands.receiverCount(of: publication)))
         }
     }
@@ -219,8 +219,8 @@ final class ProcedureRun {
         case .blocking(let command, _): return try perform(command)
         case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
             let listed = ListedKeys(pattern: pattern, kind: kind, database: database)
-            let (next, keys) = try page(of: listed, after: cursor, count: scanPageSizer.count(at: cursor, asked: count))
-            scanPageSizer.found(keys.count, next: next)
+            let (next, keys) = try page(of: listed, after: cursor, count: scanPageSizer.pageSize(at: cursor, asked: count))
+            scanPageSizer.recordPage(matchCount: keys.count, next: next)
             return form.reply(to: .page(next: next, keys: keys))
         case .keyspace(.keys(let pattern), let database, _): return .strings(try allKeys(pattern, in: database))
         case .keyspace(.count, let database, _): return .integer(try sizes()[database] ?? 0)
@@ -229,8 +229,8 @@ final class ProcedureRun {
         }
     }
 
-    /// Drops absent keys from a `DEL`. Job queues delete several keys per job, most of which do not exist. The conditions already cover
-    /// those keys, and a long entry delays every replica's table.
+    /// Removes absent keys from a `DEL`, because a long log entry slows every replica down. Job queues delete several keys per job, most of
+    /// which do not exist. This is safe, since the read set already checks that those keys are still absent.
     private func withoutAbsentKeys(_ write: AnyWrite) throws(RequestError) -> AnyWrite {
         guard source.view != nil, let deletion = write.operation as? DeleteKeys else { return write }
         try begin(.mutation(.write(write)))
@@ -256,7 +256,7 @@ final class ProcedureRun {
             guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }), keys != nil else { return try empty(database) }
             staged = Flush(database: nil).erased
         }
-        // A cross-shard run logs rows instead of commands, and each shard keeps what its feature level allows.
+        // A cross-shard run can use the newest rules: it logs rows instead of commands, and each shard keeps what its feature level allows.
         let rules = keys == nil ? .newest : EntryRules(level: source.featureLevel)
         let outcome = try reading { try engine.interpreter.perform(staged, slot: 0, on: &rows, rules: rules, budget: budget) }
         if write.isFlush {
@@ -265,7 +265,7 @@ final class ProcedureRun {
         }
         if case .failed = outcome { return outcome }
         try checkMemory(outcome.byteCount)
-        // A write whose condition failed only read its key. Don't log it, or it would look like the key's writer.
+        // A conditional write that was not applied has only read its key. Do not log it, or it would be recorded as the key's last write.
         if case .set(isApplied: false, previous: _) = outcome { return outcome }
         if writes.isEmpty { writes.reserveCapacity(8) }
         writes.append(command)
@@ -273,16 +273,16 @@ final class ProcedureRun {
         return outcome
     }
 
-    /// Returns the error for a feature level that is too low. Once there are effects, the code is `ERR`: `UNAVAILABLE` would make the
-    /// client resend the script, and repeat them.
+    /// Returns the error for a command that needs a higher feature level. If the script has already written or published, the code is
+    /// `ERR`, because `UNAVAILABLE` would make the client resend the script and repeat those effects.
     private func refusal(below level: FeatureLevel) -> RequestError {
         let failure = ServiceFailure.featureLevelNotReached(level)
         let hasEffects = !writes.isEmpty || !answer.publications.isEmpty
         return RequestError(hasEffects ? "ERR \(failure.codeAndText.text)" : failure.errorText)
     }
 
-    /// Flushes one database, which only a cross-shard run can do. A leader runs later scripts on the staged rows, and those would still
-    /// find the keys. Across shards, locks make them wait.
+    /// Runs `FLUSHDB` while other databases keep their keys. Only a cross-shard run may do this, since its locks make later scripts wait.
+    /// In a single shard, the leader would run later scripts on the staged rows, where the flushed keys would still be visible.
     private func empty(_ database: Database) throws(RequestError) -> Outcome {
         guard keys == nil else {
             throw RequestError("ERR a script can't empty one database while others have keys: send FLUSHDB by itself")
@@ -293,8 +293,8 @@ final class ProcedureRun {
         return .done
     }
 
-    /// Logs a computed write as its simpler effects, whose size bounds the time that every replica needs for the entry. A short `PFADD` is
-    /// logged as itself, since its effect is up to 12 KiB.
+    /// Executes a computed write, and logs the simple writes that it results in, so that an entry's size bounds the time to apply it. A
+    /// short `PFADD` is logged unchanged instead, since its result takes up to 12 KiB.
     private func outcome(ofEffects write: any ComputedWrite) throws(RequestError) -> Outcome {
         let (result, effects): (Outcome, [any WriteOperation]) = try reading {
             do { return try write.effects(on: rows, in: engine.interpreter.context(now: time)) } catch is WrongKind {
@@ -320,7 +320,7 @@ final class ProcedureRun {
         return outcome
     }
 
-    /// Ends the procedure before it holds too many bytes outside of Lua, whose own limit does not count them.
+    /// Aborts the procedure if `byteCount` exceeds the memory limit. Lua's own limit does not cover memory held outside of Lua.
     private func checkMemory(_ byteCount: Int) throws(RequestError) {
         guard byteCount > engine.memoryMax else { return }
         let reason = "the script needs more than \(engine.memoryMax >> 20) MiB of memory"
@@ -417,7 +417,7 @@ final class ProcedureRun {
         return reply(machine.run(call, of: script.body, hash: source.hash, version: version, for: self))
     }
 
-    /// `FCALL function count key … argument …`
+    /// Executes `FCALL function count key … argument …`.
     private func callFunction(_ arguments: Arguments, isReadOnly wantsReadOnly: Bool, _ version: ProtocolVersion) throws(RequestError)
         -> Reply
     {
@@ -472,7 +472,7 @@ extension ProcedureRun: ScriptCaller {
 
     func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply {
         do throws(RequestError) {
-            // Check here too: Lua checks only every thousand steps, and many of those may be calls.
+            // Check the limits at each call, because Lua's own check comes only every thousand steps, which may include many costly calls.
             guard !shouldStop(after: Self.requestSteps + arguments.byteCount / Self.inputBytesPerStep) else { throw .unavailable }
             return try call(arguments, version)
         } catch {
@@ -508,7 +508,7 @@ extension ProcedureRun: ScriptCaller {
         return .notAllowed
     }
 
-    /// A script can do no more than the client that runs it.
+    /// Returns the ACL error if the user who runs the script may not send this command, and otherwise nil.
     private func denial(of arguments: Arguments, logs: Bool) -> RequestError? {
         procedure.user.flatMap {
             engine.commands.denial(of: arguments, in: database, user: String(decoding: $0, as: UTF8.self), logs: logs)

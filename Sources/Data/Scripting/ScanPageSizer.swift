@@ -1,9 +1,9 @@
 /// Grows the page size while a script continues one `SCAN`. Each page depends on the previous one, and costs a round trip to the table or
 /// to another node. `COUNT` is only a hint, as in Redis.
 struct ScanPageSizer {
-    /// The number of first pages that have the requested size.
+    /// How many pages keep the requested size before the size starts to double.
     private static let freePageCount: Int = 8
-    /// Scripts pass a page to `unpack`, which takes fewer than 8,000 values.
+    /// The largest page while few keys match. Scripts pass a page to Lua's `unpack`, which takes fewer than 8,000 values.
     private static let sparseCountMax: Int = 4096
     private static let denseCountMax: Int = 512
 
@@ -13,14 +13,14 @@ struct ScanPageSizer {
     private var lastMatchCount: Int = 0
 
     /// Returns how many rows to examine for the next page.
-    mutating func count(at next: UInt64, asked: Int) -> Int {
+    mutating func pageSize(at next: UInt64, asked: Int) -> Int {
         pageCount = next != 0 && next == cursor ? pageCount + 1 : 0
         let countMax = lastMatchCount < asked ? Self.sparseCountMax : Self.denseCountMax
         lastCount = pageCount < Self.freePageCount ? asked : max(asked, 2 * min(lastCount, countMax / 2))
         return lastCount
     }
 
-    mutating func found(_ matchCount: Int, next: UInt64) {
+    mutating func recordPage(matchCount: Int, next: UInt64) {
         lastMatchCount = matchCount
         cursor = next
     }

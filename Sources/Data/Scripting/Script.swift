@@ -11,7 +11,7 @@ package struct Script {
         body = source.starts(with: "#!".utf8) ? Array(source.drop { $0 != UInt8(ascii: "\n") }) : source
     }
 
-    /// Checks the first line, as Redis does.
+    /// Parses a script, and validates its `#!lua` line, if it has one, as Redis does.
     init(checking source: [UInt8]) throws(RequestError) {
         self.init(source)
         guard body.count < source.count else { return }
@@ -30,7 +30,7 @@ package struct Script {
         }
     }
 
-    /// How a client names the script.
+    /// Whether a request gives the script's source (`EVAL`) or its hash (`EVALSHA`).
     package enum Reference: Hashable, Sendable {
         case source(isReadOnly: Bool)
         case hash(isReadOnly: Bool)
@@ -47,7 +47,6 @@ package struct Script {
         /// The source, its hash, or a function's name.
         package let name: UnsafeRawBufferPointer
         package let keyCount: Int
-        /// The keys, and then the other arguments.
         let operands: Arguments
         let isReadOnly: Bool
 
@@ -55,7 +54,7 @@ package struct Script {
             try self.init(arguments, count: try arguments.number(at: 2), isReadOnly: reference.isReadOnly)
         }
 
-        /// `FCALL function count key … argument …`
+        /// Parses `FCALL function count key … argument …`.
         package init(function arguments: Arguments) throws(RequestError) {
             guard let count = arguments.integer(2) else { throw RequestError("ERR Bad number of keys provided") }
             try self.init(arguments, count: count, isReadOnly: false)

@@ -3,7 +3,7 @@ import DecreeRows
 import DequeModule
 import Synchronization
 
-/// The scripts that `EVALSHA` finds, by the hash of their source. Each node holds the scripts that any node has received since it started.
+/// Caches script sources by their SHA-1, for `EVALSHA`. Nodes share new scripts, so the cache also has those that other nodes received.
 package final class ScriptCache: Sendable {
     private struct State {
         var sources: [HashedKey: [UInt8]] = [:]
@@ -27,7 +27,7 @@ package final class ScriptCache: Sendable {
     /// The scripts' hashes, oldest first.
     package var hashes: [[UInt8]] { state.withLock { Array($0.order) } }
 
-    /// `hash` is in lower case.
+    /// Returns the cached source with this SHA-1, which must be in lower-case hexadecimal.
     package func source(of hash: [UInt8]) -> [UInt8]? { state.withLock { $0.sources[HashedKey(hash)] } }
 
     @discardableResult package func insert(_ source: [UInt8]) -> (hash: [UInt8], isNew: Bool) {

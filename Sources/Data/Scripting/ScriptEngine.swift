@@ -13,7 +13,7 @@ package final class ScriptEngine: Sendable {
     private static let idleMachinesMax: Int = 8
 
     package let cache = ScriptCache()
-    /// Sources that clients can't name by hash: libraries, and scripts sent along with a call. The caller's node decided that they exist.
+    /// Function libraries, and scripts that arrived with a call. They are kept apart from `cache`, so that `EVALSHA` can't find them.
     fileprivate let unlisted = ScriptCache()
     package let history = ScriptHistory()
     let parser: CommandParser
@@ -64,7 +64,7 @@ package final class ScriptEngine: Sendable {
         thread.submit(for: eventLoop) { [self] in withMachine { $0.compile(Script(source).body, hash: hash, for: LoadingCaller(self)) } }
     }
 
-    /// The library that the source defines, or an error in RESP.
+    /// Runs a function library's source, and returns the library that it defines, or an error.
     package func library(_ source: [UInt8], on eventLoop: any EventLoop) -> EventLoopFuture<LoadedLibrary> {
         thread.submit(for: eventLoop) { [self] in withMachine { LoadedLibrary(source, engine: self, machine: $0) } }
     }

@@ -4,7 +4,7 @@ import DecreeRESP
 import DecreeRESPWriter
 import NIOCore
 
-/// The answer to `redis.acl_check_cmd`. The numbers are those of `ScriptHost.mayCall`.
+/// The answer to `redis.acl_check_cmd`. The raw values are the return codes of the C callback `ScriptHost.mayCall`.
 enum CallPermission: Int32 {
     case granted = 1
     case denied = 0
@@ -16,7 +16,7 @@ enum CallPermission: Int32 {
 protocol ScriptCaller: AnyObject {
     /// Carries out `redis.call`.
     func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply
-    /// Whether the script's user may send this command. It is not carried out.
+    /// Checks whether the ACLs allow the script's user to send this command, without executing it.
     func mayCall(_ arguments: Arguments) -> CallPermission
     func log(level: Int, _ text: String)
     /// Whether to abort the script. It is called about every thousand steps, and before a costly call into Lua's library. A step is about
@@ -63,7 +63,7 @@ final class ScriptMachine {
         }
     }
 
-    /// Runs a library's source, and returns the functions that it registers, or an error, as `CLua.h` says.
+    /// Runs a library's source, and returns the functions that it registers, or an error. `CLua.h` describes the reply's format.
     func loadLibrary(_ source: [UInt8], hash: [UInt8], for caller: any ScriptCaller) -> End {
         end(source, named: Self.libraryPrefix + hash, for: caller) { ScriptMachineLoadLibrary($0, $1, $2) }
     }
@@ -132,7 +132,7 @@ final class ScriptMachine {
         let reply = Arguments.lend(arguments, count) { caller?.call($0, version: version) ?? .null }
         callReply.clear()
         callReply.write(reply, as: version)
-        // The buffer's memory stays where it is until the next call.
+        // The pointer may escape the closure, because the buffer is not changed or freed until the next `redis.call`.
         return callReply.withUnsafeReadableBytes { ScriptBytes($0) }
     }
 

@@ -32,7 +32,7 @@ final class DispatchScriptThread: ScriptThread {
 
     var now: NIODeadline { .now() }
 
-    /// The smaller of two measurements, since the thread may be preempted during one.
+    /// Measures how long a clock read takes. Returns the smaller of two samples, since the thread may be preempted during one.
     var clockReadTime: TimeAmount {
         let times = (now, now, now)
         return min(times.1 - times.0, times.2 - times.1)

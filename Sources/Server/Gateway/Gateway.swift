@@ -58,8 +58,8 @@ package final class Gateway: LoopMember {
     package var readConsistencyName: String
     /// An empty array whose storage `withClientDirectory` reuses, so that sending a push allocates no array.
     var reusablePushArray: [ClientPush] = []
-    /// Limits how often all tracking clients' caches are flushed. For 50 ms after such a flush, it counts the further requests for one,
-    /// which are then combined into one flush. Nil at other times.
+    /// How many further flushes of all `CLIENT TRACKING` caches were requested in the 50 ms after the last one. They are combined into a
+    /// single flush, to limit the rate. Nil outside those 50 ms.
     var cacheFlushRequestsDuringCooldown: Int?
     package let scripts: ScriptRegistry
     /// Sends a message to the gateways of all other nodes.
@@ -182,7 +182,7 @@ package final class Gateway: LoopMember {
         completeShutdownIfIdle?()
     }
 
-    /// Looks for idle clients once a second, for as long as `timeout` is set.
+    /// Schedules a check for idle clients in one second, if the idle `timeout` is set and no check is scheduled yet.
     private func scheduleIdleCheckIfNeeded() {
         guard options.idleTimeoutSeconds > 0, !exchange(&isIdleCheckScheduled, with: true) else { return }
         eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [weak self] in self?.closeIdleClients() }

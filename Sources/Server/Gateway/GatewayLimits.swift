@@ -8,7 +8,7 @@ package struct GatewayLimits: Hashable, Sendable {
     package var clientsMax = 10_000
     /// How many connections beyond `clientsMax` are kept for the operator's tools. They may only log in and send `DECREE` commands.
     package var reservedConnectionsMax = 32
-    /// How long a reserved connection has for its first `DECREE` command. Then it is refused like any client over the limit.
+    /// A reserved connection that sends no `DECREE` command within this time is closed like any client over the limit.
     package var reservedConnectionTimeout = TimeAmount.seconds(2)
     package var requestParsing = RequestScanner.Limits()
     /// The largest size of one command as it is sent to a leader and stored in the log, in bytes. A larger one is refused.

@@ -383,7 +383,7 @@ package final class Router: CommandService {
         executor.execute(script, isLocal: false, connection: connection) {
             [hasMerges = cluster.history.hasMerges] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply else { return completion(reply) }
-            // After a merge, leave it to the coordinator to find the keys.
+            // If the cluster has had a merge, rerun the command across shards, and let the coordinator locate its keys.
             guard !hasMerges else { return completion(.procedureNeedsOtherShard) }
             executor.execute(.query(.transfers), isLocal: false) { answer in
                 guard answer.decodedKeyTransfers?.willKeysStayInShard(named) == true else { return completion(reply) }
@@ -419,8 +419,8 @@ extension Router {
         }
     }
 
-    /// Whether this node's replicas of both shards have seen the end of each split and merge. They apply their logs independently, so
-    /// until then both or neither may count a key.
+    /// Tells `then` whether this node's replicas of the source and the destination have both applied the end of every split and merge. They
+    /// apply their logs independently, so until then both or neither may count a key.
     private func checkLocalReplicasKnowAllMoves(then: @escaping (Bool) -> Void) {
         var receivers: [ShardID: Set<UInt32>] = [:]
         for shard in cluster.shards where !shard.isSplitCancelled {
@@ -452,7 +452,7 @@ extension Router {
         }
     }
 
-    /// Unless `isExact`, a shard that can't count has one key.
+    /// Counts each shard's keys in `database`. Without `isExact`, a shard that is handing keys over is reported as having one key.
     private func countKeysPerShard(
         isLocal: Bool, in database: Database, isExact: Bool, _ connection: ConnectionID, failure: @escaping Completion,
         success: @escaping ([Int64]) -> Void
@@ -469,7 +469,7 @@ extension Router {
     ) -> KeyCounter {
         KeyCounter(
             query: query, deadline: isExact ? clock.now() + keyHandOverTimeout : nil, clock: clock, shards: { self.cluster.shards },
-            stages: { self.keyRoutes.shardOrdinalsInKeyMoveOrder(of: self.cluster, isLocal: isLocal) },
+            shardsInKeyMoveOrder: { self.keyRoutes.shardOrdinalsInKeyMoveOrder(of: self.cluster, isLocal: isLocal) },
             ask: { self.executeInShard(.query($0), at: $1, isLocal: isLocal, connection: connection, completion: $2) }, failure: failure,
             success: success)
     }

@@ -21,7 +21,7 @@ extension Gateway {
         sharedStateChanged()
     }
 
-    /// Whether the node serves no keys, because it does not know the cluster's users yet, or its files lack them.
+    /// Whether the node can't serve keys because it has not loaded the cluster's ACL users yet, or its configuration files lack them.
     package var isWaitingForUsersToLoad: Bool { options.awaitsACLUsersFromCluster || users.lockOutReason != nil }
 
     /// Makes commands on keys and channels wait until `setUsers` supplies the cluster's ACL users, which a starting node may not know yet. A waiting

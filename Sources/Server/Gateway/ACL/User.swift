@@ -165,8 +165,8 @@ extension UserDefinition {
         }
     }
 
-    /// Explains a refused word that was probably not meant as a rule. A comment stays an error, since skipping the rest of the line after
-    /// a mistyped hash could drop rules that take rights away.
+    /// Returns a hint if an invalid rule looks like a formatting mistake, such as a comment at the end of a line. Such comments are not
+    /// allowed, because a mistyped `#HASH` would then hide the rest of the line, including rules that restrict the user.
     private static func layoutMistake(at word: String) -> String? {
         if word == "user" { return "each user needs a line of its own; in a cluster file, write 'users: |', since '>' joins lines" }
         guard word.first == "#", word.count == 1 || word.count < 32 && !word.dropFirst().allSatisfy(\.isHexDigit) else { return nil }

@@ -9,10 +9,10 @@ package struct UserChanges: Codable, Hashable, Sendable {
     package private(set) var version: Int = 0
     /// The `ACL LIST` line of each changed user, by user name. A deleted user has an empty line.
     private var lines: [String: String] = [:]
-    /// The line that the files had for a changed user at the time of the change, by user name. It tells their later edits from the
-    /// change. Release 0.7.0 ignores this field, and drops it with its next change.
+    /// Each changed user's *base*: its line in the configuration files at the time of the change. Comparing with the base reveals later
+    /// edits to the files. Release 0.7.0 ignores this field, and drops it with its next change.
     private var bases: [String: String]?
-    /// By user and node, the checksum of a line in that node's files that is not the user's base.
+    /// The checksums of the lines in the nodes' files that differ from a user's base, by user name and then by node name.
     private var filedLines: [String: [String: String]]?
 
     /// The limit on the total size of the changed users' ACL lines. It is small because every node polls all of them once a second.
@@ -28,14 +28,14 @@ package struct UserChanges: Codable, Hashable, Sendable {
         return files.replacingUsers(Dictionary(uniqueKeysWithValues: lines.keys.map { ($0, definition(of: $0, files).map(User.init)) }))
     }
 
-    /// Whether a command decides about the password of `default`, instead of the files.
+    /// Whether `ACL SETUSER` has given the user `default` other passwords than it has in the configuration files.
     package func overridesDefaultLogin(of files: Users) -> Bool {
         guard let changed = definition(of: "default", files), let filed = files["default"]?.definition else { return false }
         return !changed.hasPasswords(of: filed)
     }
 
-    /// These changes, once `node` has reported the lines of its files. A line becomes a changed user's base when all `nodes` have it. The
-    /// user would otherwise outlive that line, and so would its passwords. Nil if there is nothing new to report.
+    /// Returns a copy that records the user lines in the files of `node`, or nil if nothing is new. Once all `nodes` have the same line for
+    /// a changed user, that line becomes the user's base. Otherwise the user and its passwords would survive the line's removal.
     package func updatingBases(from files: Users, at node: String, of nodes: [String]) -> UserChanges? {
         guard !files.hasNoConfiguredUsers else { return nil }
         var next = self
@@ -54,13 +54,13 @@ package struct UserChanges: Codable, Hashable, Sendable {
         return next
     }
 
-    /// A changed user as it is in effect. Nil if a command has deleted it, if it has left the files, or if this release can't parse its
-    /// line, so that it gets no access.
+    /// Returns a changed user's current definition. Returns nil, so that the user gets no access, if it was deleted by a command or removed
+    /// from the files, or if this release can't parse its line.
     private func definition(of name: String, _ files: Users) -> UserDefinition? {
         guard let line = lines[name], let changed = try? UserDefinition(line: line) else { return nil }
         guard let baseLine = bases?[name] else { return changed }
         guard let base = try? UserDefinition(line: baseLine), let filed = files[name]?.definition else { return nil }
-        // Files without any users are not an edit that opens `default`.
+        // Do not merge if the files define no users at all, because that would give `default` full access without a password.
         return files.hasNoConfiguredUsers ? changed : changed.merging(editsFrom: base, to: filed)
     }
 

@@ -1,7 +1,7 @@
-/// A user of the files that `ACL SETUSER` has changed keeps following the files in all that the command has left as it was.
+/// Merges changes made by `ACL SETUSER` with later edits of the same user in the configuration files.
 extension UserDefinition {
-    /// This changed user, with the edits that the files have had since the change. `base` is what they said then, and `filed` what they
-    /// say now. Where both have changed the same part, the command wins.
+    /// Returns this user with the files' edits applied, as in a three-way merge. `base` is the files' definition at the time of
+    /// `ACL SETUSER`, and `filed` is their current one. Where both have changed the same part, `ACL SETUSER` wins.
     func merging(editsFrom base: UserDefinition, to filed: UserDefinition) -> UserDefinition {
         var merged = self
         if isEnabled == base.isEnabled { merged.isEnabled = filed.isEnabled }
@@ -22,7 +22,7 @@ extension UserDefinition {
         acceptsAnyPassword == other.acceptsAnyPassword && Set(passwordHashes) == Set(other.passwordHashes)
     }
 
-    /// A password that leaves the files always goes. A new one there counts only if the command has kept one of theirs.
+    /// Removes the passwords that were deleted from the files. Adds the files' new passwords only if `ACL SETUSER` kept one from `base`.
     private func passwordHashes(afterEditsFrom base: [String], to filed: [String]) -> [String] {
         let kept = passwordHashes.filter { filed.contains($0) || !base.contains($0) }
         guard passwordHashes.contains(where: base.contains) else { return kept }

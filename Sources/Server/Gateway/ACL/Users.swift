@@ -15,7 +15,7 @@ package struct Users: Sendable {
         ["default": User(UserDefinition(name: "default", isEnabled: true, acceptsAnyPassword: true, rootSelector: .unrestricted))],
         hasNoConfiguredUsers: true)
 
-    /// Users that let nobody in. Clients get `reason` with their error.
+    /// Returns a set of users with which no client can log in. Clients get `reason` in their error.
     package static func lockedOut(because reason: String) -> Users {
         var users = Users(["default": User(UserDefinition(name: "default"))], hasNoConfiguredUsers: false)
         users.lockOutReason = reason
@@ -86,7 +86,6 @@ package struct Users: Sendable {
 
     package var needsLogin: Bool { unauthenticatedClientUser == nil }
 
-    /// Whether a client may do everything without a password.
     package var isOpen: Bool { unauthenticatedClientUser?.isUnrestricted == true }
 
     /// Whether no user can log in, because each is `off` or has no password.

@@ -150,7 +150,7 @@ final class BlockedCommand {
             case .outcome(.integer(0)):
                 leaderWaitRequest.hasWaited = true
                 waitAtLeader()
-            // The answer -1 means that the leader has not looked at the keys. Wait again, but leave `hasWaited` unset, so that a key of the
+            // The answer -1 means that the leader has not checked the keys. Wait again, but leave `hasWaited` unset, so that a key of the
             // wrong type is still reported.
             case .outcome(.integer(-1)) where state != .awaitingWrongTypeCheck: waitAtLeader()
             case .outcome(.integer): sendNonBlockingCommand()

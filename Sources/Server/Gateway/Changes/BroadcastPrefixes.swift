@@ -3,16 +3,16 @@ import DecreeRESP
 import DecreeRows
 import DecreeShardState
 
-/// The prefixes that a client has given to `CLIENT TRACKING … BCAST`. No two overlap, so a key has at most one, and a search finds it.
+/// The prefixes that a client has given to `CLIENT TRACKING … BCAST`. None overlap, so a binary search finds a key's only match.
 struct BroadcastPrefixes: Hashable {
-    /// Each change sorts all prefixes on an event loop, and their memory counts for no client.
+    /// Prefixes are limited because each change sorts them all on the event loop, and no client memory limit counts them.
     private static let countMax: Int = 10_000
     private static let bytesMax: Int = 1 << 20
 
-    /// Ascending.
+    /// The prefixes, in ascending byte order.
     private(set) var all: [Bytes] = []
 
-    /// With no prefix at all, the set gets the empty prefix, which matches all keys.
+    /// Adds prefixes, and throws if they overlap. If the set would be empty, it gets the empty prefix, which matches all keys.
     mutating func add(_ prefixes: [Bytes]) throws(RequestError) {
         let known = Set<Bytes>(all)
         let merged = prefixes.isEmpty && all.isEmpty ? [[]] : all + prefixes.filter { !known.contains($0) }
@@ -33,7 +33,7 @@ struct BroadcastPrefixes: Hashable {
 
     func matches(_ key: Key) -> Bool { index(ofPrefixOf: key) != nil }
 
-    /// The keys that match, in one group for each prefix.
+    /// Returns the keys that match a prefix, grouped by that prefix.
     func groups(of keys: [Key]) -> [[Key]] {
         var groups: [Int: [Key]] = [:]
         for key in keys { if let index = index(ofPrefixOf: key) { groups[index, default: []].append(key) } }

@@ -61,7 +61,7 @@ enum ClientCommands {
             } else if arguments.isWord(2, "OFF") {
                 client.replyMode = .off
             } else if arguments.isWord(2, "SKIP") {
-                // Skip two replies: that of this command, and that of the next.
+                // Skip two replies: this command's own, and the next command's.
                 if client.replyMode != .off { client.replyMode = .skippingNextReplies(2) }
             } else {
                 throw RequestError.syntax

@@ -137,7 +137,7 @@ struct ActionDispatcher {
             handler.waitingRequests.endBlocking()
             switch result {
             case .success(let reply): handler.commandCompleted(sequence, reply, isQuery: false)
-            // The connection closes without a reply, as in Redis. Workers then reconnect, but many of them end at an error.
+            // At shutdown, close without a reply, as Redis does. Job-queue workers reconnect after a close, but many exit on an error.
             case .failure(let error) where error.text == BlockedCommand.nodeStops.text:
                 handler.commandCompleted(sequence, withGatewayReply: .written([]))
             case .failure(let error): handler.commandCompleted(sequence, withGatewayReply: .error(error.text))

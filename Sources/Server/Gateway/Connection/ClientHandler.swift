@@ -72,8 +72,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     var sender: CommandSender { CommandSender(handler: self) }
     private var areRequestsHeldBack: Bool { replies.requestsHeldUntilReplySequence != nil || reader.isParsingOnWorker || isRelaying }
 
-    /// When the connection last had traffic, for `timeout`. Nil if it is exempt: it waits for the node, as in `BLPOP`, or is a subscriber.
-    /// An operator's tool is exempt too, since a backup is silent while it checks what it has read.
+    /// When the connection last had traffic, for the idle `timeout`. Nil if it is exempt: a subscriber, a client that waits for the node
+    /// (as in `BLPOP`), or an operator's tool, since the backup tool sends nothing while it verifies what it has read.
     var idleSince: NIODeadline? {
         guard let client, !client.isSubscriber, !isRelaying, !flowControl.hasStoppedTakingRequests else { return nil }
         guard replies.owedReplies.isEmpty, replies.output.isEmpty, flowControl.pauseReason == .awaitingInput else { return nil }
@@ -215,7 +215,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         scheduleProcessing()
     }
 
-    /// Like `closeGracefully`, but a blocked command does not wait for an element any longer.
+    /// Closes the connection gracefully for the node's shutdown, and aborts a blocked command such as `BLPOP`.
     func closeForStop() {
         closeGracefully()
         waitingRequests.blockedCommand?.abortWait(BlockedCommand.nodeStops)
@@ -518,7 +518,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     private func closeOnceDelivered() {
-        // A client that has half-closed can't cause a reset. One that was never admitted must not keep a descriptor.
+        // Skip the lingering close if the client has half-closed, so that it can't cause a TCP reset, or if it was never admitted.
         guard let context, client != nil, !flowControl.isInputClosed else { return closeNow() }
         let lastInputAt = max(reader.currentRequest.startedAt, lastIgnoredInputAt)
         lingeringClose = LingeringClose(context.channel, lastInputAt: lastInputAt, timeout: gateway.limits.shutdownTimeout)
@@ -538,9 +538,8 @@ package final class ClientHandler: ChannelDuplexHandler {
             else {
                 return
             }
-            // Keep a client that reads no replies only if it is still sending. If the gateway itself stopped reading the socket, the client
-            // had no chance to send, so it counts as sending. Neither helps if memory is still too short for the gateway to go on with this
-            // client.
+            // Keep a client that reads no replies only while it is still sending. It counts as sending if the gateway itself stopped
+            // reading its socket, unless memory is still too short for the gateway to resume.
             let isHeldBack = flowControl.pauseReason == .replyBacklog && isReplyBacklogTooLarge && !mayReadFromSocket
             let isSending = (stalledClientTimer.hasClientSentInput || isSocketReadDeferred) && !isHeldBack
             guard isTaking || isSending else { return disconnectForUnreadReplies(context) }

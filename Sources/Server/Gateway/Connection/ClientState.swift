@@ -16,7 +16,7 @@ final class ClientState {
 
     /// Whether the client has connected beyond `maxclients`, and so may only log in and send `DECREE` commands.
     var isOnReservedConnection = false
-    /// Whether the client has sent a `DECREE` command over a reserved connection, and had the right to.
+    /// Whether the client has sent an authorized `DECREE` command over its reserved connection, and so may keep that connection.
     var hasClaimedReservedConnection = false
 
     let connectedAt: NIODeadline
@@ -129,7 +129,7 @@ final class ClientState {
         unwatch()
     }
 
-    /// A line of `CLIENT LIST`.
+    /// Returns this client's line in the reply to `CLIENT LIST`.
     func clientListLine(at now: NIODeadline) -> String {
         let age = (now - connectedAt).nanoseconds / 1_000_000_000
         let idle = (now - lastRequestAt).nanoseconds / 1_000_000_000

@@ -49,8 +49,8 @@ package struct PipelineOrder {
     /// How many scripts one connection may have in flight. A leader runs scripts one at a time, so more would keep other clients' scripts
     /// waiting for too long.
     private static let proceduresInFlightMax: Int = 96
-    /// A read command that this connection has not used lately is sent through the log only while `loggedReadCredits` is at most
-    /// this. So it can't spend many credits that another command has earned: small replies to `GET` say nothing about those to `LRANGE`.
+    /// A read command that this connection has not used lately may go through the log only while `loggedReadCredits` is at most this value.
+    /// That keeps it from spending credits that another command earned: small `GET` replies say nothing about `LRANGE` replies.
     private static let creditsMaxForUnseenCommand = 12
 
     private(set) var orderingOfCommandsInFlight: OrderingClass = .query
@@ -70,7 +70,7 @@ package struct PipelineOrder {
     /// replies over the link that also carries the results of all writes, where large replies would delay those. So small replies earn
     /// credits, and a large one cancels them all.
     private var loggedReadCredits: Int = 1
-    /// Which read commands (`GET`, `LRANGE`, …) the connection has used since its last large reply. Each has the bit
+    /// A bitmap of the read commands (`GET`, `LRANGE`, …) that the connection has used since its last large reply. A command's bit is
     /// `statisticsIndex % 64`.
     private var seenReadCommandOrdinalBits: UInt64 = 0
 

@@ -78,7 +78,7 @@ extension Gateway {
             switch NodeNotice(publication) {
             case .sentinelStateUpdate: sentinelEmulation.handlePeerMessage(publication.payload)
             case .users: service.administer(.nodeWide(.changeUsers(nil))) { _ in }
-            // Clients' messages come in Pub/Sub packets, so this is a notice of a later release.
+            // Ignore an unknown notification from a newer release. It can't be a client's message, since those arrive as `.pubSub`.
             case nil: break
             }
         case .pubSub(let packet): pubSub?.handlePacket(packet)

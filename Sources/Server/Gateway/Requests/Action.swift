@@ -16,8 +16,8 @@ struct ProcedureRequest {
 
 /// What the gateway has to do for a request. Large cases are boxed, so that an action is cheap to copy.
 enum Action {
-    /// A read. Some costly reads can be refused by the shard, and are then run by the leader like a script. For those, `orElse` keeps the
-    /// request's arguments.
+    /// A read. The shard can refuse some costly reads, which the leader then runs like a script. `procedureFallback` keeps their arguments
+    /// for that.
     indirect case query(ServiceRequest, ReplyForm, procedureFallback: CopiedArguments? = nil)
     indirect case mutation(Mutation, ReplyForm)
     indirect case blockingCommand(BlockingRequest)
@@ -35,7 +35,7 @@ enum Action {
     /// `DECREE RELAY`: forwards the connection's further bytes to another node's client port.
     indirect case relayConnection(to: Address)
     case reply(Reply)
-    /// A reply that other event loops have to contribute to, as for `CLIENT LIST`. If `isLast` is set, the connection closes after it.
+    /// A reply that arrives later, for example from the other event loops for `CLIENT LIST`. With `closesConnection`, it is the last reply.
     case gatheredReply(GatheredReply, closesConnection: Bool)
     /// A reply that is given only once the client's earlier writes are answered, as for `WAIT`.
     case replyAfterEarlierWrites(Reply)

@@ -19,7 +19,7 @@ final class CommandInterpreter {
 
     var transactionBuilder: TransactionBuilder { TransactionBuilder(gateway: gateway, client: client) }
 
-    /// Whether a connection beyond `maxclients` may send this.
+    /// Whether a connection beyond `maxclients` may send this request: `DECREE`, `AUTH`, `CLIENT LIST` or `CLIENT KILL`.
     private static func isOfOperator(_ arguments: Arguments) -> Bool {
         if arguments.isWord(0, "DECREE") || arguments.isWord(0, "AUTH") { return true }
         return arguments.count > 1 && arguments.isWord(0, "CLIENT") && (arguments.isWord(1, "LIST") || arguments.isWord(1, "KILL"))

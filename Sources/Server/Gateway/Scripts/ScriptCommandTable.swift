@@ -8,7 +8,7 @@ import Synchronization
 
 /// Lets the script engine look up the commands that scripts call, and checks those calls against the ACLs.
 final class ScriptCommandTable: CommandPort {
-    /// A `Sendable` class can't have a `weak var`, and Swift before 6.2.3 has no weak constants.
+    /// Wraps a weak reference, because a `Sendable` class can't have a `weak var`, and Swift before 6.2.3 has no `weak let`.
     private struct WeakReference {
         weak var state: SharedGatewayState?
     }

@@ -52,7 +52,7 @@ package final class ScriptRegistry {
         broadcast(.scriptsKilled)
     }
 
-    /// Takes the list of currently connected nodes. If one of them is new, all cached scripts are sent out again.
+    /// Records which nodes are connected. If one of them is new, all cached scripts are sent out again.
     package func connectedPeersChanged(to nodes: [NodeID]) {
         if !connectedNodes.isSuperset(of: nodes) { sendScriptsToPeers() }
         connectedNodes = Set(nodes)

@@ -1,7 +1,7 @@
 import DecreePaxos
 import DecreeSharding
 
-/// Which nodes can serve clients, as one node sees it.
+/// One node's view of which nodes in the cluster can serve clients.
 struct SentinelClusterView: Hashable, Sendable {
     let clusterName: String
     let ownNode: NodeDescription

@@ -15,7 +15,7 @@ enum ClientPush {
     case trackingRedirectBroken(UInt64, to: UInt64)
     /// Disconnects a subscriber, because a message for it from another node was lost.
     case disconnectAfterLostMessage(to: UInt64)
-    /// Takes a reserved connection from a client that has sent no command of an operator's tool.
+    /// Closes a reserved connection (one beyond `maxclients`) whose client has not sent a `DECREE` command.
     case closeUnclaimedConnection(to: UInt64)
 }
 
@@ -30,7 +30,7 @@ struct ClientDirectory {
     private var eventLoopByClient: [UInt64: Int] = [:]
     /// The clients that have connected beyond `maxclients`.
     private var reservedClientIDs: Set<UInt64> = []
-    /// Those of them that have sent no command of an operator's tool yet, oldest first.
+    /// The clients in `reservedClientIDs` that have not sent a `DECREE` command yet, oldest first.
     private var unclaimedClientIDs: [UInt64] = []
     private var lastClientID: UInt64 = 0
     /// The pushes that wait for each event loop, with the size of those that were added since that loop was last notified.
@@ -40,8 +40,8 @@ struct ClientDirectory {
 
     func contains(_ client: UInt64) -> Bool { eventLoopByClient[client] != nil }
 
-    /// Registers a client on this event loop, and returns its new id. If the node already has `clientsMax` clients, it gets one of the
-    /// reserved connections. If these are taken too, the oldest unclaimed one makes way. Returns nil if there is none.
+    /// Registers a client on this event loop, and returns its new id. Beyond `clientsMax`, the client gets a reserved connection. If all of
+    /// those are in use, the oldest that has sent no `DECREE` command is closed. Returns nil if there is no such connection.
     mutating func addClient(on loop: Int, clientsMax: Int, reservedMax: Int) -> (id: UInt64, isReserved: Bool)? {
         let isReserved = eventLoopByClient.count - reservedClientIDs.count >= clientsMax
         if isReserved, reservedClientIDs.count >= reservedMax {

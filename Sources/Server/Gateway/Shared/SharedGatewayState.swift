@@ -11,7 +11,7 @@ package final class SharedGatewayState: Sendable {
     /// The settings that apply to the whole node and can change at run time. Each gateway works with a copy.
     struct RuntimeOptions {
         var clientsMax: Int
-        /// After how long an idle client is closed. 0 means never.
+        /// A client that is idle for this long is disconnected. 0 means never.
         var idleTimeoutSeconds: Int
         var trackedKeysMax: Int
         var keyspaceEvents: KeyspaceEventFlags
@@ -46,7 +46,6 @@ package final class SharedGatewayState: Sendable {
     let keyCounts = Mutex<KeyCounts>(KeyCounts())
     /// Whether the shards have ever reported a hash with expiring fields. From then on, `INFO` shows the number of such hashes.
     let hasSeenHashFieldTTLs = Atomic<Bool>(false)
-    /// Whether the client port takes TLS.
     let offersTLS = Atomic<Bool>(false)
     let trafficRate = Mutex<TrafficRate>(TrafficRate())
     /// The last timestamp that was given to a blocking command such as `BLPOP`, in microseconds. It is kept so that each one gets a unique

@@ -63,8 +63,8 @@ package struct CommandLatencyMetrics: Hashable, Sendable {
     }
 }
 
-/// Why a command failed without a result. The cases are spelled like the error codes that clients get. `crossshard` stays at zero: dashboards
-/// may name its metric.
+/// Why a command failed without a result. The cases are spelled like the error codes that clients get. `crossshard` no longer occurs, but
+/// is kept because dashboards may refer to its metric.
 package enum FailureReason: Int, Hashable, Sendable, CaseIterable {
     case noshard, crossshard, unavailable, indeterminate, busy, diskfull, toolarge, stale
 

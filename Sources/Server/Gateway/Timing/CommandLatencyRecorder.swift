@@ -11,8 +11,7 @@ struct CommandInFlight {
     let commandTableIndex: Int
     /// The index of the command's shard among the cluster's shards. Nil if the command concerns several shards or none.
     var shardIndex: Int?
-    /// The command's estimated processing cost, which counts towards the overload limit (`Admission`) until the reply. It is 0 for blocking
-    /// commands.
+    /// The command's estimated cost, which `AdmissionControl` counts until the reply. It is 0 for blocking commands.
     let admissionWorkUnits: Int
     /// The copy of the command's arguments for the slow log. Nil while the slow log is off.
     let requestCopyForSlowLog: SlowLogRequestBuffer.RequestHandle?

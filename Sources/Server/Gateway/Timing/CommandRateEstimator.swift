@@ -6,7 +6,6 @@ struct CommandRateEstimator {
 
     private var windowStart: NIODeadline = .uptimeNanoseconds(0)
     private var commandsInCurrentWindow: Int = 0
-    /// The number of commands in the previous window.
     private var commandsInPreviousWindow: Int = 0
 
     mutating func countCommand(at now: NIODeadline) {

@@ -1,7 +1,7 @@
 import DecreeRESP
 import DequeModule
 
-/// The latest commands that took long, for `SLOWLOG`.
+/// The most recent slow commands, for `SLOWLOG`.
 struct SlowLog {
     struct Entry {
         let id: Int64

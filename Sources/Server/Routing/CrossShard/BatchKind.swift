@@ -37,7 +37,8 @@ extension [Command] {
         return .mutation(.transaction(Transaction(conditions: [], commands: commands, positions: Self.positions(of: parts))))
     }
 
-    /// Numbers the clients' commands, so that `decree history` and `decree undo` can tell them apart. A part may be a batch itself.
+    /// Returns, for each combined command, the index of the client request that it came from, so that `decree history` and `decree undo`
+    /// can tell the requests apart. Each of `parts` may itself be a batch.
     private static func positions(of parts: [Transaction]) -> [UInt32] {
         parts.reduce(into: []) { all, part in
             let first = all.last.map { $0 + 1 } ?? 0

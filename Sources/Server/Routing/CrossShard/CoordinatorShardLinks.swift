@@ -3,9 +3,9 @@ import DecreePaxos
 import DecreeReplica
 import DecreeShardState
 
-/// Sends a coordinator's requests to shards by name, and tracks which shards are *silent*: they have had requests in flight for a while,
-/// and have answered none. It never redirects a request after keys have moved, since the recovery of a transaction has to ask the same
-/// shard that got the prepare.
+/// Sends a coordinator's requests to shards by name, and tracks which shards are unresponsive: they have had requests in flight for a
+/// while, and have answered none. It never redirects a request after keys have moved, since the recovery of a transaction has to ask the
+/// same shard that got the prepare.
 final class CoordinatorShardLinks {
     private struct LinkState {
         var requestsInFlight: Int = 0

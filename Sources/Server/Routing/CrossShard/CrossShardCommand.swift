@@ -85,7 +85,7 @@ final class CrossShardCommand: CoordinatorTask {
     private var phase: Phase = .notStarted
 
     init(_ command: Command, of connection: ConnectionID, _ coordinator: Coordinator, completion: @escaping (ServiceReply) -> Void) {
-        // A shard's leader normally does this.
+        // Apply `Corrections` here, because a command that the coordinator executes does not pass through a shard's leader first.
         self.command = Corrections.applied(to: command)
         self.connection = connection
         self.coordinator = coordinator

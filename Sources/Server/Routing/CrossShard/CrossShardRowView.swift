@@ -100,7 +100,7 @@ final class CrossShardRowView: ProcedureRows {
         dryRunsLeft = mayGuess ? Self.dryRunsMax : 0
     }
 
-    /// The shards get the resulting rows instead of the commands, so their own levels do not matter.
+    /// Always the oldest supported level. The shards' own levels do not matter, since they get the resulting rows instead of the commands.
     var featureLevel: UInt16 { FeatureLevel.floor.rawValue }
 
     private var shardLayout: ShardLayout { transactionAttempt.shardLayout }
@@ -401,8 +401,8 @@ final class CrossShardRowView: ProcedureRows {
         }
     }
 
-    /// Returns false if the read has been abandoned. The view goes on after an abandoned prefetch, so another read may be in flight when
-    /// the late answer comes.
+    /// Marks `read` as finished, or returns false if it was abandoned. The view continues after an abandoned prefetch, so another read may
+    /// be in flight when the late answer comes.
     private func tryEnd(_ read: ReadInFlight) -> Bool {
         guard readInFlight === read else { return false }
         readInFlight = nil

@@ -14,7 +14,7 @@ struct SplitTransaction {
 
     private var watchedKeysByShard: [String: [WatchedKey]] = [:]
     private var commandsByShard: [String: [Command]] = [:]
-    /// Empty unless the transaction is a batch.
+    /// For each command in `commandsByShard`, the index of its client request within the batch. Empty unless the transaction is a batch.
     private var positionsByShard: [String: [UInt32]] = [:]
     /// The position in the batch of the command that is being distributed.
     private var currentPosition: UInt32?

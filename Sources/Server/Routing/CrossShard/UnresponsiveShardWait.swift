@@ -1,8 +1,8 @@
 import DecreePaxos
 import DecreeReplica
 
-/// Holds back a write of which one shard does not answer, until all its shards do. Only then does the write join the coordinator's per-key
-/// queues.
+/// Holds back a cross-shard write while one of its shards does not answer. The write joins the coordinator's per-key queues only once all
+/// its shards answer.
 final class UnresponsiveShardWait: CoordinatorTask {
     private let waitingWrite: PerKeyWriteQueues.Write
     private let coordinator: Coordinator

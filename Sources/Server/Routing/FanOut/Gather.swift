@@ -1,6 +1,6 @@
 import DecreeReplica
 
-/// Sends `count` requests, and passes their replies on in order once the last one has come.
+/// Calls `send` for each index below `count`. Once all replies have arrived, passes them to `then` in the order of the indexes.
 func gatherReplies(_ count: Int, send: (Int, @escaping (ServiceReply) -> Void) -> Void, then: @escaping ([ServiceReply]) -> Void) {
     guard count > 0 else { return then([]) }
     var replies = [ServiceReply?](repeating: nil, count: count)

@@ -10,22 +10,22 @@ import DecreeSharding
 struct KeyCounter {
     typealias Completion = (ServiceReply) -> Void
 
-    /// `count`, `databaseSizes` or `keyCounts`.
+    /// The counting query to send to each shard: `count`, `databaseSizes` or `keyCounts`.
     let query: Query
-    /// Until when a count that a hand-over has spoilt is repeated. Nil if an estimate will do.
+    /// The count is retried until this time if keys move between shards while it runs. Nil if an estimate is enough.
     let deadline: Instant?
     let clock: RouterClock
     let shards: () -> [ShardDescription]
-    /// The shards' ordinals, grouped so that keys move only from an earlier stage to a later one.
-    let stages: () -> [[Int]]
+    /// Returns the shards' indexes, grouped into stages so that keys move only from an earlier stage to a later one.
+    let shardsInKeyMoveOrder: () -> [[Int]]
     let ask: (Query, _ ordinal: Int, @escaping Completion) -> Void
     let failure: Completion
-    /// Gets the counts by ordinal. In an estimate, a shard that can't count has nil.
+    /// Called with each shard's counts, by shard index. In an estimate, the element is nil for a shard that is handing keys over.
     let success: ([KeyCounts?]) -> Void
 
     func count() {
         let layout = shards()
-        let stages = stages()
+        let stages = shardsInKeyMoveOrder()
         let sources = deadline == nil ? [] : stages.dropLast().flatMap(\.self)
         readDepartures(of: sources, in: layout) { before in
             count(stages[...], in: layout, adding: Array(repeating: nil, count: layout.count)) { numbers in
@@ -34,7 +34,7 @@ struct KeyCounter {
         }
     }
 
-    /// Counts sources before their receivers. In the opposite order, keys that move between the two queries would be counted by neither.
+    /// Counts stage by stage, so shards that send keys come before those that receive them. Otherwise both could miss a moving key.
     private func count(
         _ stages: ArraySlice<[Int]>, in layout: [ShardDescription], adding counted: [KeyCounts?], then: @escaping ([KeyCounts?]) -> Void
     ) {
@@ -55,7 +55,7 @@ struct KeyCounter {
         }
     }
 
-    /// Passes on, for each shard, the attempts by which keys have left it.
+    /// Asks each shard for its completed outgoing key moves, and passes their attempt ids to `then`.
     private func readDepartures(of ordinals: [Int], in layout: [ShardDescription], then: @escaping ([[UInt64]]) -> Void) {
         askEach(ordinals, .transfers, in: layout) { replies in
             var attempts: [[UInt64]] = []
@@ -67,7 +67,7 @@ struct KeyCounter {
         }
     }
 
-    /// Starts over if the cluster's shards have changed, since the ordinals then mean others.
+    /// Sends the query to these shards. If the list of shards has changed, the indexes are stale, so the whole count restarts.
     private func askEach(_ ordinals: [Int], _ query: Query, in layout: [ShardDescription], then: @escaping ([ServiceReply]) -> Void) {
         guard shards() == layout else { return count() }
         gatherReplies(ordinals.count, send: { ask(query, ordinals[$0], $1) }, then: then)

@@ -143,7 +143,7 @@ final class KeyRoutes {
         return stages
     }
 
-    /// Finds out whether each range is served by this node's replica of its owner.
+    /// Tells `then` whether, for every moving key range, this node's replica of the destination shard already serves the keys.
     func checkAllKeysHaveArrivedLocally(then: @escaping (Bool) -> Void) {
         let moving = routes.compactMap(\.movingKeysExecutor).filter { !$0.canBypassRoute(forLocalRead: true) }
         gatherReplies(moving.count) {

@@ -187,7 +187,7 @@ final class MovingKeysRoute {
         sendWaitingRequests()
     }
 
-    /// Reads after `READONLY` promise no order.
+    /// Whether the request must stay in order with its connection's other requests. Local reads after `READONLY` need not.
     private func needsOrder(_ request: Request) -> Bool {
         !isForLocalReads && OvertakingWatch.needsOrder(request.command, of: request.connection)
     }

@@ -1,8 +1,8 @@
 import DecreeReplica
 import DecreeShardState
 
-/// Notices when a later command of a connection overtakes one that a shard has refused because its keys were elsewhere. That happens if
-/// the shard takes its keys back between the two. A retry of the refused command would then take effect out of order.
+/// Detects that a shard has accepted a connection's command after refusing an earlier one because the keys had moved away. That happens if
+/// the shard takes its keys back in between. Retrying the refused command would then apply it out of order.
 struct OvertakingWatch {
     private struct Pipeline {
         var inFlightCount: Int = 0
@@ -12,7 +12,7 @@ struct OvertakingWatch {
 
     private var pipelines: [ConnectionID: Pipeline] = [:]
 
-    /// The node's own reads and the steps of transactions have no order among each other. An embedding program's writes do.
+    /// Whether the command must keep its order. Clients' commands and an embedding program's writes must, and internal commands need not.
     static func needsOrder(_ command: Command, of connection: ConnectionID) -> Bool {
         guard case .mutation(let mutation) = command else { return connection.isRealClientConnection }
         return connection.isRealClientConnection || mutation.isFromClient
@@ -20,8 +20,8 @@ struct OvertakingWatch {
 
     mutating func recordSend(of connection: ConnectionID) { pipelines[connection, default: Pipeline()].inFlightCount += 1 }
 
-    /// `number` gives the command's order of arrival. With the connection's last reply, this returns the number below which its refused
-    /// commands have been overtaken, if there are any. Replies can come in any order, so that is not known sooner.
+    /// Records the reply to the command with this arrival number. Returns the number below which the connection's refused commands were
+    /// overtaken, or nil if none were. Replies come in any order, so the result is nil until the connection's last reply.
     mutating func record(_ reply: ServiceReply, to number: UInt64, of connection: ConnectionID) -> UInt64? {
         guard var pipeline = pipelines[connection] else { return nil }
         pipeline.inFlightCount -= 1

@@ -39,7 +39,7 @@ struct DeferredWrites {
         return last.sequence
     }
 
-    /// Whether a client's write waits in a session other than `session`. A later write could not name it, and might overtake it.
+    /// Whether the connection has a deferred write in another session. A new write can't refer to it, and so might overtake it.
     func hasWrite(of connection: ConnectionID, outside session: SessionID?) -> Bool {
         !writes.isEmpty && connection.isRealClientConnection && lastWriteByConnection[connection].map { $0.session != session } == true
     }

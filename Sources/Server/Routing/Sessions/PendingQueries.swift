@@ -158,7 +158,7 @@ final class PendingQueries {
         pending.completion(reply)
     }
 
-    /// Fails the present queries, and not those that their completions add.
+    /// Fails all queries that are pending now. Queries that their completions add are left alone.
     func failAll(with failure: ServiceFailure) {
         for retry in exchange(&pipelinesAwaitingRetry, with: []) { finishLockWait(retry.pipeline) }
         for number in queries.unansweredNumbers {

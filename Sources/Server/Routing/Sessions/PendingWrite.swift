@@ -37,16 +37,15 @@ final class PendingWrite {
         if case .procedure = mutation { outcome == .transaction(nil) } else { false }
     }
 
-    /// The mutation to send now. The first attempt identifies scripts only by their hashes, and later
-    /// attempts carry their source too.
+    /// The mutation to send. The first attempt identifies scripts only by their hashes, and later attempts carry their source too.
     var mutationForNextAttempt: Mutation {
         guard case .procedure(var procedure) = mutation else { return mutation }
         if totalSendCount == 0 { procedure.dropTexts() }
         return .procedure(procedure)
     }
 
-    /// Returns the outcome that the client expects. If the leader has run a long transaction by itself, the log has answered with that
-    /// outcome's byte form, in the place of a script's reply.
+    /// Converts the log's outcome into the one that the client expects. The leader runs a long transaction as a procedure, and the real
+    /// outcome is then encoded inside the procedure's reply.
     func clientOutcome(from logged: Outcome) -> Outcome {
         guard case .value(let reply?) = logged, isPlainTransaction else { return logged }
         return Procedure.outcome(inReply: reply) ?? .failed(.alreadyAnswered)

@@ -12,7 +12,7 @@ import DecreeSharding
 /// applied are not applied again: the shard answers them from the outcomes that it stores for the session.
 final class ShardClient {
     private static let uncongestedBytesMax: Int = 128 << 10
-    /// What a narrow link is assumed to carry.
+    /// The lowest bandwidth assumed for the link to the leader, used to estimate how long writes can be in transit.
     private static let bytesPerMillisecondMin: Int = 200
     /// The delay before a retry after a refusal.
     private static let retryDelayAfterRefusal = TimeSpan.milliseconds(10)
@@ -78,14 +78,14 @@ final class ShardClient {
     private var deferredWrites: DeferredWrites
     let pendingQueries: PendingQueries
     private var retryAt: Instant?
-    /// Until then, overdue writes may still be on their way over a narrow link. A second copy would only hold up what follows them.
+    /// Nothing is resent before this time: overdue writes may still be in transit on a slow link, and copies would only add delay.
     private var resendPostponedUntil = Instant.zero
-    /// Whether the stream to the leader has closed since all writes were last sent. They are then not on their way.
+    /// Whether the connection to the leader has closed since all writes were last sent. If so, none of them can still be in transit.
     private var hasLostStream: Bool = false
-    /// The connections whose writes the retry has to send again. Nil stands for all.
+    /// The connections whose writes the next retry resends. Nil means all connections.
     private var connectionsToRetry: Set<ConnectionID>?
-    /// Whether this leader has refused a transaction as too long. Only then does it keep track of later writes during a retry
-    /// (`SessionOrder`), so that those of other connections need not be sent again.
+    /// Whether a retry may resend only the refused connections' writes. That is safe once this leader has refused a transaction as too
+    /// long, because only then does it keep track of later writes during a retry (`SessionOrder`).
     private var allowsPartialRetries: Bool = false
     /// Whether the leader has refused a write for lack of disk space since the last retry.
     private var leaderReportedDiskFull: Bool = false
@@ -156,7 +156,7 @@ final class ShardClient {
         pendingQueries.add(query, of: connection, completion: completion)
     }
 
-    /// The next session numbers its writes from 1 again, so no sequence number of this one may stay.
+    /// Discards the session, and all state that refers to its sequence numbers, since the next session numbers its writes from 1 again.
     private func dropSession() {
         session = .none
         pendingWrites = PendingRequestRing()
@@ -247,7 +247,7 @@ final class ShardClient {
             var mutation = write.mutationForNextAttempt
             if write.keepsSession, number > pendingWrites.lowestUnansweredNumber {
                 mutation = .keepSession(unanswered: Array(pendingWrites.unansweredNumbers.prefix { $0 < number }))
-                // Other writes are in flight around this one, so its refusal says nothing about them (`handleLostSession`).
+                // Mark the keep-alive as unordered, so that `handleLostSession` infers nothing about the other writes from its refusal.
                 write.predecessorSequence = 0
             }
             lastSentAt = now
@@ -321,8 +321,8 @@ final class ShardClient {
             handleLostSession(at: sequence)
             scheduleRetry()
         case .failed(.outOfOrder), .failed(.sessionFull), .failed(.takesLong):
-            // Each refusal of a long transaction costs the shard's tables some time. The writes behind many of them are in a backlog that
-            // moves, and must not time out.
+            // Count the first refusal of a long transaction as progress. Each such refusal takes the shard some time, and the writes queued
+            // behind many of them must not time out.
             if outcome == .failed(.takesLong), !exchange(&write.wasRefusedAsLong, with: true) { lastWriteProgressAt = timing.now }
             if outcome == .failed(.sessionFull), pendingWrites.hasGaps, pendingWrites[lastKeepSession.queued] == nil {
                 queueKeepSession()
@@ -568,14 +568,15 @@ final class ShardClient {
             .compactMap { pendingWrites[$0] }
         func byteCount(of writes: [PendingWrite]) -> Int { writes.reduce(0) { $0 + $1.encodedByteCount } }
         let onTheirWay = hasLostStream || leader == localNode ? [] : sent.filter { !$0.isQueuedAtLeader }
-        // A node without a replica has no other way to notice that the leader is gone. Any node leaves time for a second attempt.
+        // Give the writes time to cross a slow link, but leave enough of the request timeout for a second attempt. A node without a replica
+        // does not wait, since resending is its only way to notice that the leader is gone.
         if !leaderSearch.isAskingPeers, let oldest = onTheirWay.first {
             let transit = TimeSpan.milliseconds(Int64(byteCount(of: onTheirWay) / Self.bytesPerMillisecondMin))
             resendPostponedUntil = oldest.lastSentAt + min(transit, requestTimeout / 5 * 3)
             guard now >= resendPostponedUntil else { return }
         }
-        // With only a few bytes in flight, the leader is silent for another reason. A small window would then only keep other connections'
-        // writes behind a slow pipeline, since a session sends in order.
+        // Shrink the send window only if enough bytes are in flight to suggest congestion. Otherwise a small window would only hold other
+        // connections' writes behind a slow pipeline, since a session sends in order.
         if byteCount(of: sent) > Self.uncongestedBytesMax { shrinkSendWindow() }
         leaderSearch.skipSilentLeader()
         resendAll()
@@ -594,7 +595,7 @@ final class ShardClient {
         }
     }
 
-    /// Fails the present commands, because the node stops.
+    /// Fails all unanswered commands, because the node is shutting down.
     func failUnansweredCommands() {
         let writes = pendingWrites.unansweredNumbers.compactMap { pendingWrites.remove($0)?.completion } + deferredWrites.removeAll()
         for completion in writes { completion(.failed(clientErrors.indeterminate)) }

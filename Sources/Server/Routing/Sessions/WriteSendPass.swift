@@ -14,7 +14,7 @@ struct WriteSendPass {
     /// The leader accepted the writes below this sequence number before it refused one as busy, so this pass skips them. Sending them twice
     /// would do harm if the session then expired: the client could no longer tell whether they were applied.
     var skipResendBelowSequence: UInt64
-    /// If only some connections have to send again, this pass skips the writes of all others that the pass before has sent.
+    /// Set if this pass resends only the writes of `connections`. Other connections' writes below `sentBelow` were already sent.
     private var partial: (connections: Set<ConnectionID>, sentBelow: UInt64)?
     /// The sequence number from which writes count against the limit on writes in flight. All earlier writes are answered, or the leader
     /// has reported them as queued.
@@ -31,7 +31,7 @@ struct WriteSendPass {
         self.skipResendBelowSequence = skipResendBelowSequence
     }
 
-    /// The pass that follows this one, and sends again only the writes of `connections`.
+    /// Returns the next pass, which resends only the writes of `connections`.
     func repeated(from first: UInt64, for connections: Set<ConnectionID>) -> WriteSendPass {
         var next = WriteSendPass(from: first)
         next.partial = (connections, nextSequenceToSend)

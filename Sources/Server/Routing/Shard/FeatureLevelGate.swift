@@ -4,10 +4,11 @@ import DecreeReplica
 import DecreeShardState
 import DecreeSharding
 
-/// Holds back commands that need a higher feature level than the shard is known to have, and all later commands of their connections, while
-/// it asks the leader for the level. A leader of the last release would mishandle them. Below the floor, that applies to every command.
+/// Holds back commands that need a higher feature level than the shard is known to have, while it asks the leader for the level. A leader
+/// of the previous release would mishandle them. Their connections' later commands wait too. Below `FeatureLevel.floor`, every command
+/// waits until the leader has raised the level.
 final class FeatureLevelGate {
-    /// A leader raises the level to the floor right after its election.
+    /// The delay between queries for the level. It is short, since a new leader raises the level to `FeatureLevel.floor` immediately.
     private static let retryDelay = TimeSpan.milliseconds(50)
 
     private unowned let clients: ShardClients
@@ -15,9 +16,8 @@ final class FeatureLevelGate {
     private let settings: ShardServer.Settings
     private var heldCommands: [(command: Command, connection: ConnectionID, completion: ShardClient.Completion, until: Instant)] = []
     private var connectionsWithHeldCommands: Set<ConnectionID> = []
-    /// `distantFuture` while a query for the level is in flight.
+    /// When the leader may next be asked for the feature level. It is `distantFuture` while such a query is in flight.
     private var nextQueryAt = Instant.zero
-    /// Why the last query for the level has failed.
     private var queryFailure: ServiceFailure?
 
     init(_ clients: ShardClients, _ settings: ShardServer.Settings, _ timing: any TimingPort) {

@@ -5,7 +5,6 @@ import DecreeRows
 /// Subscribes to another node's reports of which keys of a shard have changed. A node without its own copy of the shard needs them for
 /// client-side caching and keyspace notifications.
 struct KeyChangeSubscription {
-    /// The subscription is renewed after this time.
     static let renewalInterval = TimeSpan.milliseconds(1000)
     /// After this time without a message, the subscription moves to another node.
     private static let publisherTimeout = TimeSpan.milliseconds(3000)

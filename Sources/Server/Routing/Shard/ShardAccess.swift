@@ -27,7 +27,7 @@ package final class ShardAccess {
     private var timer = WakeTimer()
     /// The node that was last known to lead. Nil until this node learns of a leader.
     package private(set) var leader: NodeID?
-    /// Whether the shard's only replica is this node's, and stays closed since it is damaged. Commands then fail immediately.
+    /// Whether this node has the shard's only replica, and can't open it because it is damaged. Commands then fail immediately.
     package var hasLostOnlyReplica = false
     /// Called with the keys that have changed, while change reports are turned on. The argument is nil if any key may have changed.
     package var onKeysChanged: (KeyChanges?) -> Void = { _ in }

@@ -149,7 +149,7 @@ package final class ShardClients: ClientPort {
         }
         if keyChangeSubscription.takeDueClientCacheFlush(at: timing.now) { onKeysChanged(nil) }
         mainClient.tick()
-        // After the main client, so that held commands fail with the reason why their query for the level has failed.
+        // Tick the gate after the main client. If the query for the level has just timed out, the held commands then fail with its error.
         featureLevelGate.tick()
         for client in secondaryClients { client.tick() }
     }

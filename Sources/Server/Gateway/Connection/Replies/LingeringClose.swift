@@ -1,10 +1,10 @@
 import Glibc
 import NIOCore
 
-/// Closes a client's connection without losing its last replies. Input that reaches a closed socket is answered with a reset, which
-/// discards the replies in the send buffer. So only the sending side closes at first, until the client has them all and sends no more.
+/// Closes a client's connection without losing its last replies. Input on a closed socket causes a TCP reset, which discards the send
+/// buffer. So only the sending side is shut down at first. The socket closes once the client has all replies and stops sending.
 final class LingeringClose {
-    /// A client that has sent nothing for this long is taken to be done.
+    /// A client that has sent nothing for this long is assumed to have finished sending.
     private static let quietTime = TimeAmount.milliseconds(100)
 
     private let channel: any Channel
