@@ -123,7 +123,7 @@ final class Replica {
     /// group replaces one whose data was lost, some keys may have moved to other shards, and it would wrongly report them as absent.
     var isServedKeyRangeUnknown: Bool { startsWithUnknownKeyRange && status.firstLevel >= .v7 && !table.knowsServedKeyRange }
 
-    /// False while the group is below the floor of the feature levels, or does not know its keys. Its leader mends both by itself.
+    /// Whether the group has reached the oldest supported feature level, and knows its key range. Its leader proposes both by itself.
     var takesCommands: Bool { status.level >= .floor && !isServedKeyRangeUnknown }
 
     /// Whether this replica applies the log to a table of keys. Witnesses and non-members do not.
@@ -190,7 +190,6 @@ final class Replica {
 
     // MARK: Writes
 
-    /// Whether the table has been given all chosen entries.
     var hasGivenTableAllChosenEntries: Bool { status.chosenUpTo <= chosenEntryBuffer.givenToTableUpTo }
 
     var givenToTableUpTo: Slot { chosenEntryBuffer.givenToTableUpTo }
@@ -333,7 +332,6 @@ final class Replica {
         return status
     }
 
-    /// Whether the table is within the staleness bound for local reads.
     var isWithinStalenessBound: Bool {
         takesCommands && groupReadStatus.staleness(at: timing.now).map { $0 <= localReadStalenessMax } ?? false
     }

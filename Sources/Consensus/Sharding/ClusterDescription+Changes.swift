@@ -63,8 +63,8 @@ extension ClusterDescription {
             "it gives keys to other shards than before (\(changed)): a new shard says with from: where its keys come from, unless no shard has them, and a merged one with into: where they go"
     }
 
-    /// Why the splits in `next` are not allowed, or nil. A router asks a shard's source for the keys first, and a source that never had
-    /// them would answer without the data.
+    /// Returns why the splits in `next` are not allowed, or nil. A new shard's source must really have its keys, since routers ask the
+    /// source first, and it would report them as absent.
     private func blocker(toSplitsOf next: ClusterDescription) -> String? {
         guard [self, next].allSatisfy({ $0.removedShards.isEmpty && $0.owners.count == $0.shards.count }) else {
             return MergeRules(self).blocker(to: MergeRules(next))
@@ -74,7 +74,7 @@ extension ClusterDescription {
             return
                 "it takes back the split that made \(shard.name): keep that shard, its first key and its from:, as DECREE CONFIG shows them; removed: true cancels a split, and into: merges"
         }
-        // This cluster may be several splits behind. Each shard comes after its source.
+        // Trace each new shard back to a current one, since `next` may be several splits ahead. Each shard comes after its source.
         var origins = Dictionary(uniqueKeysWithValues: shards.map { ($0.id, $0) })
         for shard in next.shards where shard.isAdded { origins[shard.id] = shard.with(keys: next.history.firstRange(of: shard)) }
         for shard in shards where shard.isAdded { origins[shard.id] = shard }

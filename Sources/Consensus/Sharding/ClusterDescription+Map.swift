@@ -2,14 +2,14 @@ package import DecreePaxos
 
 /// The map: the Paxos group that stores the cluster's description (docs/adr/0018-the-map-is-the-cluster-file-as-rows.md).
 extension ClusterDescription {
-    /// The dot prevents a clash with shard names, which can't contain one. So a shard may be called `cluster`.
+    /// The name of the map's group. Shard names can't contain a dot, so it clashes with none, not even with `cluster`.
     package static let mapName = "cluster.map"
     package static let mapID = ShardID(name: mapName)
 
     package var map: ShardDescription { Self.map(among: nodes) }
 
-    /// Places the map's group on five of these nodes, or on up to three. Four replicas, or five with three in one datacenter, would not
-    /// survive the loss of a datacenter in cases where three do.
+    /// Places the map's group on five of these nodes, or else on up to three. It avoids four replicas, and five with three in one
+    /// datacenter, since the loss of a datacenter can cost those their quorum where three would keep it.
     package static func map(among nodes: [NodeDescription]) -> ShardDescription {
         func chosen(_ count: Int) -> [NodeID] {
             var placement = ReplicaPlacement(nodes)

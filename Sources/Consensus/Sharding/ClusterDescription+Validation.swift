@@ -1,7 +1,7 @@
 import DecreeInvariants
 
 extension ClusterDescription {
-    /// Removed nodes do not count.
+    /// The most nodes that a cluster may have, not counting removed ones.
     package static let nodesMax = 100
     /// The highest node number. A removed node keeps its number, and some arrays are indexed by it.
     package static let nodeNumberMax = 10_000
@@ -110,7 +110,7 @@ extension ClusterDescription {
         }
     }
 
-    /// `owners` is ascending by lower bound, so it is enough to compare neighbours.
+    /// Checks that no two shards' ranges overlap. They are sorted, so it is enough to compare neighbours.
     private func validateRanges() throws(ClusterProblem) {
         for (former, latter) in zip(owners, owners.dropFirst()) where former.keys.overlaps(latter.keys) {
             throw ClusterProblem(
@@ -119,7 +119,7 @@ extension ClusterDescription {
         }
     }
 
-    /// Names of shards become names of directories, so only plain characters are allowed.
+    /// Checks a name's length and characters. Only plain ones are allowed, since shard names become directory names.
     private static func validate(name: String, field: String) throws(ClusterProblem) {
         let isPlain = name.unicodeScalars.allSatisfy { scalar in
             switch scalar {

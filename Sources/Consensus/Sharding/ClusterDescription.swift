@@ -4,18 +4,18 @@ package import DecreePaxos
 /// decides who votes.
 package struct ClusterDescription: Hashable, Sendable {
     package let name: String
-    /// In the file's order. A node's id is its position, from 1. The positions of removed nodes are not reused.
+    /// The nodes, in the file's order. A node's ID is its position, from 1. The positions of removed nodes are not reused.
     package let nodes: [NodeDescription]
-    /// Ascending by range, whatever their order in the file. A merged shard comes before the one that gets its keys.
+    /// The shards, sorted by key range. A merged shard comes before the one that gets its keys.
     package let shards: [ShardDescription]
     /// The shards that no longer have a group.
     package let removedShards: [ShardDescription]
     package let history: ShardHistory
     package let keyOwners: KeyOwners
     package let settings: ClusterSettings
-    /// Nil if nothing is encrypted.
+    /// The TLS settings. Nil if nothing is encrypted.
     package let encryption: EncryptionSettings?
-    /// Nil if there is no ACL: every client may run every command.
+    /// Where the ACL users are defined. Nil if there are none, so that every client may run every command.
     package let users: UsersSource?
 
     package init(
@@ -58,9 +58,9 @@ package struct NodeDescription: Hashable, Sendable {
     package let id: NodeID
     package let name: String
     package let datacenter: String
-    /// For other nodes. UDP and TCP use the same port.
+    /// The address for other nodes. UDP and TCP use the same port.
     package let peer: Address
-    /// For RESP clients.
+    /// The address for Redis clients.
     package let client: Address
     /// The address on which the node answers only as a Redis Sentinel.
     package let sentinel: Address?

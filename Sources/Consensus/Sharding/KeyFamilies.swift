@@ -1,6 +1,6 @@
 /// Groups keys into families: keys with the same prefix, up to and including the first delimiter. A split never divides a family.
 package struct KeyFamilies: Hashable, Sendable {
-    /// Empty if each key is its own family.
+    /// The bytes that end a family's prefix. Empty if each key is its own family.
     private let delimiter: [UInt8]
 
     package init(delimiter: String = "") { self.delimiter = Array(delimiter.utf8) }

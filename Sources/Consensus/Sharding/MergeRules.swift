@@ -18,7 +18,7 @@ struct MergeRules {
         guard history.hasMerges else { return }
         let stretches = history.stretches
         for shard in history.shards {
-            // A shard's line must give the keys that it ends up with, or those that its merge moves.
+            // The range in the cluster file must be the keys that the shard ends up with, or for a merged shard those that it gives away.
             let own: [KeyRange] = stretches.filter { stretch in
                 guard let index = stretch.holders.firstIndex(of: shard.id) else { return false }
                 guard let next = stretch.holders.dropFirst(index + 1).first.flatMap({ history[$0] }) else { return true }

@@ -71,7 +71,7 @@ package struct ShardHistory: Hashable, Sendable {
     package func receivers(of shard: ShardDescription) -> [ShardDescription] {
         shards.filter { $0.source == shard.id && !$0.isRemoved }.map { receiver in
             guard !hasMerges else { return receiver.with(keys: firstRange(of: receiver)) }
-            // Keys after a gap may belong to another receiver.
+            // Extend the range only over adjacent shards, since keys after a gap may belong to another receiver.
             let upper = family(of: receiver).reduce(receiver.keys.upper) { $1.keys.lower == $0 ? $1.keys.upper : $0 }
             return receiver.with(keys: KeyRange(lower: receiver.keys.lower, upper: upper))
         }
@@ -137,7 +137,7 @@ package struct ShardHistory: Hashable, Sendable {
     package var routes: [RangeRoute] {
         stretches.reduce(into: []) { routes, stretch in
             let holders: [ShardID] = stretch.holders.reversed().prefix { self[$0]?.isRemoved == false }.reversed()
-            // A split and a merge may lead from the same shard to the same other one, at different times.
+            // Join adjacent ranges only if they have a single shard. With two, one may move by a split and the other by a later merge.
             guard let last = routes.last, last.holders == holders, holders.count == 1 else {
                 return routes.append(RangeRoute(keys: stretch.keys, holders: holders))
             }

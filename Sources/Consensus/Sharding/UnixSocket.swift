@@ -13,7 +13,7 @@ package struct UnixSocket: Hashable, Sendable {
         self.mode = mode
     }
 
-    /// In octal, as for `chmod`.
+    /// The permissions in octal, as for `chmod`.
     package var modeText: String { String(mode, radix: 8) }
 
     /// Parses an octal mode. Nil unless the owner may connect: a node can tell only by connecting whether a file at its path is stale.

@@ -25,16 +25,16 @@ extension Group {
         write(promise: ballot, now, &output)
     }
 
-    /// A non-voter answers a candidate by exchanging chosen slots, since an election may depend on that. A learner may lack the slot that
-    /// made it a voter. A former member may be the only replica that has the last slots of its configuration.
+    /// Answers a candidate as a non-voter: fetches or sends the chosen slots that one of the two lacks, since the election may need them. A
+    /// learner may lack the slot that made it a voter, and a former member may have the only copy of its configuration's last slots.
     mutating func exchangeChosenSlots(with candidate: NodeID, at slot: Slot, _ now: Instant, _ output: inout Output) {
         guard isBootstrapped else { return }
         if chosenUpTo < slot { fetch(through: slot, from: candidate, now, &output) }
         if chosenUpTo > slot { handle(Fetch(from: slot.next, through: chosenUpTo), from: candidate, &output) }
     }
 
-    /// False while a lease may be in force: one that this replica holds, one that it has granted, or one that it may have granted before a
-    /// restart.
+    /// Whether this replica may promise a new ballot. It may not while it holds a lease, or while one that it has granted may be in force,
+    /// even from before a restart.
     private func mayPromise(_ message: Prepare, _ now: Instant) -> Bool { !leaseHolds(at: now) && grant.allows(message, at: now) }
 
     /// Sends the parts of the promise that `received` asks for (see `Prepare.received`).
@@ -44,7 +44,7 @@ extension Group {
         guard promised == ballot else { return }
         durability.lastPromise = durable
         let parts = promiseParts(from: max(from, chosenUpTo.next))
-        // If the candidate has no part yet, all of them may be in flight. Resending all each time would fill a slow link with copies.
+        // If the candidate has no part yet, resend only the first. All may still be in flight, and more copies would fill a slow link.
         let wanted = received == 0 ? 0..<1 : Int(received ?? 0)..<max(Int(received ?? 0), parts.count)
         for (index, entries) in parts.enumerated() where wanted.contains(index) {
             let part = Promise(ballot: ballot, chosenUpTo: chosenUpTo, part: UInt16(index), parts: UInt16(parts.count), entries: entries)
@@ -76,7 +76,7 @@ extension Group {
         else { return }
         guard follow(message.ballot, first: message.ballotFirstSlot, leader: leader, now, &output) else { return }
         let last = message.first.advanced(by: message.entries.count - 1)
-        // The leader does not wait for this replica's table. It continues with the other followers.
+        // If the table is too far behind, drop the entries. The leader continues with the other followers.
         guard tableHasCapacity else { return acceptor.drop(upTo: last) }
         learn(chosenUpTo: message.chosenUpTo, now)
         guard mayAccept(last) else { return acceptor.drop(upTo: last) }
@@ -117,8 +117,8 @@ extension Group {
         durability.hold(.accept(acceptor.accepted))
     }
 
-    /// Makes sure that an acknowledgement at this ballot exists or is being written. Entries that came by fetch, by snapshot or before a
-    /// restart have none.
+    /// Starts the write behind an acknowledgement at the current ballot, unless there is one. Entries that were fetched, came in a
+    /// snapshot, or predate a restart have not been acknowledged yet.
     mutating func ensureAcknowledgement(_ now: Instant, _ output: inout Output) {
         guard durability.acknowledgement.ballot != acceptor.ballot, !durability.isAcceptancePending(at: acceptor.ballot) else { return }
         writeAcceptance(now, &output)
@@ -170,7 +170,7 @@ extension Group {
         durability.beginBallot(accepted: acceptor.accepted, chosenUpTo: chosen.upTo)
     }
 
-    /// Adopts a chosen index that was announced at the newest ballot. It covers only what this replica accepted at that ballot.
+    /// Advances the chosen index to the one that the leader announced, but only over entries accepted under that leader's ballot.
     mutating func learn(chosenUpTo announced: Slot, _ now: Instant) {
         guard chosenUpTo.next >= acceptor.first else { return }
         choose(upTo: min(announced, acceptor.upTo), now)

@@ -4,7 +4,7 @@ extension Group {
     package mutating func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?) {
         if preferredLeader != self.preferredLeader { backoff.forgetHandovers() }
         self.preferredLeader = preferredLeader
-        guard bootstrap.use(firstMembers: firstMembers, otherNodes: otherNodes) else { return }
+        guard bootstrap.updateNodes(firstMembers: firstMembers, otherNodes: otherNodes) else { return }
         nextIntroduction = .zero
         peers.include(firstMembers)
     }
@@ -16,14 +16,14 @@ extension Group {
         let backOff = stage != .notMember ? min((now - election.startupEndsAt) / 2, longest) : catchUp.snapshot == nil ? longest : .zero
         nextIntroduction = now + max(backOff, settings.introductionInterval)
         for node in bootstrap.recipients { introduce(to: node, wantsAnswer: true, &output) }
-        // A node may get a replica later, and lead.
+        // A non-member asks all nodes again, since one that had no replica may get one later and become leader.
         guard stage != .notMember else { return bootstrap.forgetNodesWithoutReplica() }
-        // A group of one has no peer whose introduction would advance it.
+        // Advance here too, since a group of one never receives an introduction.
         advanceBootstrap(now, &output)
         bootstrap.reportMissing(&output)
     }
 
-    mutating func hasNoReplica(_ node: NodeID, _ now: Instant, _ output: inout Output) {
+    mutating func handleNodeWithoutReplica(_ node: NodeID, _ now: Instant, _ output: inout Output) {
         if !isBootstrapped, bootstrap.note(withoutReplica: node), stage == .bootstrapping { advanceBootstrap(now, &output) }
     }
 
@@ -67,7 +67,7 @@ extension Group {
     private mutating func checkMembership(
         against members: [Configuration.Member], in envelope: Envelope, _ now: Instant, _ output: inout Output
     ) {
-        // A former member does not hear from any leader. It has asked for votes, and this introduction is the answer.
+        // A removed member gets no heartbeats, so it campaigns. The peers answer its pre-vote with an introduction like this one.
         let isFormer =
             envelope.configuration == chosen.newest?.number && chosen.newest?.member(identity.node) == nil && election.leader == nil
             && chosen.isMember(identity.memberID)
@@ -78,7 +78,7 @@ extension Group {
         guard own?.memberID == identity.memberID else {
             return loseMembership(.reported(by: envelope.from.node, naming: own), now, &output)
         }
-        // The configuration lists this incarnation, so it belongs to this replica's own group.
+        // The newer configuration lists this incarnation, so it is of this replica's own group and can be trusted.
         peers.include(newer: Configuration(number: envelope.configuration, members: members))
     }
 
@@ -108,7 +108,7 @@ extension Group {
             election.reset(at: now)
             output.notices.append(.groupBootstrapped)
         }
-        // The peers need not wait for the next retry. This is not marked as an answer, since some of them may not have sent anything yet.
+        // Tell the peers now instead of at the next retry. Ask for an answer, since some of them may not have sent anything yet.
         for node in bootstrap.firstPeers { introduce(to: node, wantsAnswer: true, &output) }
     }
 

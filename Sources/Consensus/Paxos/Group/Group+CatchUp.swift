@@ -8,7 +8,7 @@ extension Group {
                 && log.byteCount <= min(2 * settings.leaderLogBytesMax, settings.followerLogBytesMax)
     }
 
-    /// How many chosen slots wait in memory to be applied. Slots that only a snapshot can bring do not count.
+    /// The number of chosen entries in memory that are not applied yet. Slots that need a snapshot are not counted.
     var unappliedCount: Int { max(appliedUpTo, log.start.previous).distance(to: chosenUpTo) }
 
     // MARK: Fetching
@@ -57,11 +57,11 @@ extension Group {
         choose(upTo: last, now)
         // One transaction holds the entries and the chosen index, so the ledger stores fetched entries as chosen.
         write(entries: stored, now, &output)
-        durability.hold(.store(from: first, upTo: last))
+        durability.hold(.storeFetchedEntries(from: first, upTo: last))
         acceptChosenSlots(now, &output)
         extendCandidacy(withProgress: true, now)
-        // Under steady writes, fetching only the announced slots would forever keep a distant follower too far behind for any `accept`. So
-        // after a long run it asks for more, until an `accept` continues what it has fetched.
+        // Under steady writes, a distant follower that fetched only the announced slots would never get near enough to use an `accept`. So
+        // after a long run it fetches further ahead, until an `accept` follows directly on the fetched slots.
         let isChasing = node == election.leader && stored.count >= CatchUp.longRunEntries
         let ahead = last.advanced(by: 2 * settings.alpha)
         if catchUp.received(from: node, isFollowed: message.isFollowed, chosenUpTo: chosenUpTo, settings, at: now) {
@@ -72,7 +72,7 @@ extension Group {
         leadIfPromised(now, &output)
     }
 
-    /// Extends the acceptance over slots that are known to be chosen. They count as acknowledged, and buffered runs may follow them.
+    /// Counts all chosen slots as accepted, so that they are acknowledged, and accepts the buffered messages that follow them.
     mutating func acceptChosenSlots(_ now: Instant, _ output: inout Output) {
         if acceptor.upTo < chosenUpTo {
             acceptor.skip(to: chosenUpTo, in: log)
@@ -109,7 +109,7 @@ extension Group {
         if message.from >= log.start {
             answerFromMemory(node, from: message.from, through: min(message.through, chosenUpTo), runs: runs, &output)
         } else {
-            // Until the write of a chosen value is synced, the ledger may still hold an older acceptance in that slot.
+            // Serve only synced slots. In later ones the ledger may still hold an older value that was not chosen.
             let through = min(message.through, appliableUpTo, log.start.previous)
             guard through >= message.from else { return answer(node, first: message.from, [], &output) }
             output.reads.append(LogRequest(peer: node, from: message.from, through: through, runs: runs))
@@ -133,7 +133,7 @@ extension Group {
         for row in rows.entries where row.slot == request.from.advanced(by: entries.count) && row.slot <= request.through {
             entries.append(row.entry)
         }
-        // A replica reports rows as compacted only if its table covers them. Otherwise the peer asks the next replica.
+        // Report rows as compacted only if this replica can send a snapshot that covers them. Otherwise the peer asks the next replica.
         let compactedUpTo = rows.compactedUpTo <= appliedUpTo && !isWitness ? rows.compactedUpTo : .none
         if entries.isEmpty, compactedUpTo >= request.from, let index = leadership?.followers.firstIndex(where: { $0.node == request.peer })
         {

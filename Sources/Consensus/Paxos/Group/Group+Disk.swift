@@ -13,7 +13,7 @@ extension Group {
     /// The sync time to report. A stalled ledger reports at least the stall limit, since a hung disk completes no sync to measure.
     func reportedSyncTime(at now: Instant) -> TimeSpan { max(commitTime, ledgerStall(at: now) == nil ? .zero : settings.stallLimit) }
 
-    /// How long a write waits for this replica: for its disk, or for its starving node to run.
+    /// The delay that this replica adds to a write: its disk's sync time, or the stalls of a CPU-starved node if those are longer.
     private var commitTime: TimeSpan { max(disk.syncTime, settings.starvationDelay) }
 
     mutating func record(syncTime: TimeSpan, _ now: Instant, _ output: inout Output) {
@@ -24,7 +24,7 @@ extension Group {
 
     var diskProbeDueAt: Instant { durability.unsyncedSince == nil ? disk.probeDueAt : .distantFuture }
 
-    /// Probes the disk when due, by writing the promise again. That changes nothing, but needs a sync.
+    /// Measures the disk's sync time when that is due. It rewrites the current promise, which changes nothing but forces a sync.
     mutating func tickDiskProbe(_ now: Instant, _ output: inout Output) {
         if now >= diskProbeDueAt { write(promise: promised, now, &output) }
     }
@@ -35,8 +35,8 @@ extension Group {
         return other * 3 <= own
     }
 
-    /// Whether this leader's node starves, and the follower's does not (docs/internals/leadership.md, "Starving nodes"). A node reports its
-    /// starvation two stalls before it acts on it, so nodes that are overloaded together keep their leaders.
+    /// Whether this leader's node is starved of CPU, and the follower's is not (docs/internals/leadership.md, "Starving nodes"). A node
+    /// reports starvation two stalls before it hands over, so nodes that are overloaded together keep their leaders.
     func relievesStarvation(_ follower: Follower, _ now: Instant) -> Bool {
         guard isStarving, now >= backoff.nextHandoverAt, let other = follower.syncTime else { return false }
         return other < settings.baseElectionTimeout

@@ -29,7 +29,7 @@ extension Group {
         }
     }
 
-    /// Gives up the candidacy. The next one waits only for a new jitter, which keeps two candidates from colliding again.
+    /// Ends the candidacy. The next one starts after only a random delay, which keeps two candidates from colliding again.
     private mutating func endCandidacy(_ now: Instant) {
         candidacy = nil
         election.reset(at: now - settings.electionTimeout)
@@ -69,7 +69,7 @@ extension Group {
         send(.prepare(message), backedBy: durable, to: node, &output)
     }
 
-    /// Extends phase 1 while it waits for parts of a promise or of a fetch from a live peer. Meanwhile this replica grants no pre-vote.
+    /// Extends the timeout of phase 1, because a live peer is still sending a promise or fetched entries. Pre-votes are refused meanwhile.
     mutating func extendCandidacy(withProgress: Bool, _ now: Instant) {
         guard candidacy?.isPreVoting == false else { return }
         candidacy?.heard(withProgress: withProgress, at: now)
@@ -91,15 +91,15 @@ extension Group {
         let isGranted = isPossible && now >= grantsPreVotesAt
         send(.preVoteReply(PreVoteReply(ballot: message.ballot, isGranted: isGranted, promised: promised)), to: candidate, &output)
         if isPossible, !isGranted, grantsPreVotesAt < now + settings.voteRetryInterval { election.earlyPreVote = message }
-        // If two replicas' pre-votes cross, only one continues. But a distant candidate has to wait for its answers, since they tell it how
-        // long an election takes.
+        // If two candidates pre-vote at the same time, the lower-ranked one yields. One that has already waited for an election timeout
+        // does not: it is far from its quorum, and needs the answers to learn how long an election takes.
         let isYoung = candidacy.map { $0.isPreVoting && now < $0.progressAt + settings.electionTimeout } ?? false
         guard isGranted, candidacy == nil || isYoung && rank(of: candidate) > rank(of: identity.node) else { return }
         if settings.backsOff, election.yield(at: now, settings) { candidacy = nil }
     }
 
-    /// From when this replica grants pre-votes. After a start, it gives a live leader time to make contact. That leader sends a heartbeat
-    /// as soon as it has answered the handshake.
+    /// The earliest time at which this replica grants a pre-vote. After a restart it first waits for a live leader to make contact. That
+    /// leader sends a heartbeat as soon as it has answered the handshake.
     private var grantsPreVotesAt: Instant {
         let isIntroduced = handshake.isRequired && peers.haveAllAnswered
         return max(election.expiresAt(settings), max(grant.endsAt, isIntroduced ? .zero : election.startupEndsAt))
@@ -124,15 +124,15 @@ extension Group {
 
     mutating func handle(_ message: PreVoteReply, from voter: MemberID, _ now: Instant, _ output: inout Output) {
         election.observe(message.promised)
-        // Successive pre-votes reuse their ballot, so a grant is certainly late only if it arrives between two candidacies.
+        // Count a grant as late only between two candidacies. Successive pre-votes share a ballot, so during one it may be on time.
         if candidacy == nil, message.isGranted { election.noteLateAnswer(to: message.ballot, isPreVote: true, at: now, settings) }
         if candidacy?.isPreVoting == false, message.promised == candidacy?.ballot, waitsForParts {
             extendCandidacy(withProgress: false, now)
-            // The fetch may have moved on to a peer that is down, and would wait for it for seconds.
+            // Direct the fetch to a live acceptor again. It may have moved on to a peer that is down, and would wait there for seconds.
             leadIfPromised(now, &output)
         }
         guard candidacy?.isPreVoting == true, message.ballot == candidacy?.ballot else { return }
-        // This replica has missed an election. If it waited for its timeout, it would delay the campaigns of its node's other groups.
+        // The voter has promised a higher ballot, so give up now. Waiting would delay the elections of this node's other groups.
         if message.promised >= message.ballot { return endCandidacy(now) }
         guard message.isGranted, let granted = candidacy?.count(preVoteOf: voter), isQuorum(with: granted) else { return }
         startPhaseOne(releasing: nil, now, &output)
@@ -179,8 +179,8 @@ extension Group {
         startPhaseOne(releasing: message, now, &output)
     }
 
-    /// Ends phase 1 once the promises of a quorum are complete, and this replica has every slot that this quorum knows to be chosen. It
-    /// fetches from an acceptor that is ahead. It does not wait for that one if the others are a quorum, since it may have lost the slots.
+    /// Becomes leader once a quorum has promised, and this replica has every slot that the quorum knows to be chosen. It fetches from an
+    /// acceptor that is ahead, but does not wait for it if the others are a quorum: that acceptor may have lost the slots.
     mutating func leadIfPromised(_ now: Instant, _ output: inout Output) {
         guard let candidacy, case .preparing(_?) = candidacy.phase, !candidacy.awaitsHolders else { return }
         let complete = candidacy.promises.filter(\.isComplete)

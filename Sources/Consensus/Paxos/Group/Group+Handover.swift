@@ -1,8 +1,8 @@
 /// Moves leadership without an outage. The leader takes no new commands, and waits until everything is chosen and the target has
 /// acknowledged it. Then it gives up its lease, and asks the target to become a candidate (Ongaro's thesis, §3.10).
 extension Group {
-    /// Cancels an overdue handover, or begins one. Leadership moves to a follower with more reach, else away from a slow disk or a starving
-    /// node, else to the preferred leader, else away from a full disk.
+    /// Cancels an overdue handover, or begins one. The reasons for one, by priority: a follower is connected to more voters; this disk is
+    /// slow or this node starved of CPU; another node is the preferred leader; this disk is full.
     mutating func tickHandover(_ now: Instant, _ output: inout Output) {
         guard let current = leadership else { return }
         if let handover = current.handover {
@@ -35,29 +35,29 @@ extension Group {
         let timeout = settings.handoverTimeout + (farRoundTrip(to: target) ?? .zero)
         leadership?.beginHandover(to: target, deadline: now + timeout)
         output.notices.append(.handsOver(to: target))
-        // A slow disk or a starving node may not finish the open slots before the deadline. The successor recovers them.
-        if slowSyncTime != nil || isStarving { release(to: target, now, &output) }
+        // Don't wait for the slots in flight if a slow disk or a starved node would miss the deadline. The successor recovers them.
+        if slowSyncTime != nil || isStarving { releaseLease(to: target, now, &output) }
     }
 
     mutating func completeHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
         guard let last = leadership?.last, chosenUpTo == last, appliedUpTo == last, leadership?.follower(at: target)?.acknowledged == last
         else { return }
-        // A target that does not know the last slots to be chosen would first fetch them.
+        // Announce the chosen index first. Otherwise the target would have to fetch the last slots.
         if farRoundTrip(to: target) == nil { sendHeartbeats(now, &output) }
-        release(to: target, now, &output)
+        releaseLease(to: target, now, &output)
     }
 
     /// Hands over without waiting for acknowledgements, because this leader's disk or table stalls. The successor recovers the open slots.
     mutating func resign(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {
         backoff.recordTimeout(at: now, settings)
-        if let target = bestSuccessor(now) { release(to: target, now, &output) }
+        if let target = bestSuccessor(now) { releaseLease(to: target, now, &output) }
         stepDown(reason, now, &output)
     }
 
     /// Gives up the lease, and then sends the handover. From here on, this replica neither reads nor proposes under its ballot. So the
     /// replicas that granted the lease may promise the target's ballot.
-    private mutating func release(to target: NodeID, _ now: Instant, _ output: inout Output) {
-        guard let release = leadership?.release else { return }
+    private mutating func releaseLease(to target: NodeID, _ now: Instant, _ output: inout Output) {
+        guard let release = leadership?.handoverMessage else { return }
         if let roundTrip = farRoundTrip(to: target) {
             // The target's first heartbeat arrives after two round trips. No other replica should campaign before then.
             let span = settings.lease * timeoutFactor() + roundTrip * 2
@@ -82,8 +82,8 @@ extension Group {
         canLead(follower) && follower.hasFreeSpace && follower.keepsUp(at: now, settings)
     }
 
-    /// Like `isFit`, but allows older replies, since a starving leader reads every reply late. The report must still be recent: one from
-    /// before the group was quiescent would hide that the follower starves too.
+    /// Like `isFit`, but accepts older replies, since a CPU-starved leader reads every reply late. A reply from before the group was
+    /// quiescent is too old, though: it would hide that the follower is starved too.
     private func isFitForStarvingLeader(_ follower: Follower, _ now: Instant) -> Bool {
         canLead(follower) && follower.hasFreeSpace && follower.isCurrent && follower.hasReported(within: settings.peerTimeout, at: now)
     }
@@ -96,7 +96,7 @@ extension Group {
         leadership?.followers.filter { isLiveSuccessor($0, now) }.max { rank($0) < rank($1) }?.node
     }
 
-    /// Ranks a possible successor. An up-to-date table counts most, then reach, then free disk space, then the speed of the disk.
+    /// Ranks a possible successor: first by an up-to-date table, then by connectivity, free disk space, and the speed of its disk.
     private func rank(_ follower: Follower) -> (fitness: Int, acknowledged: Slot, order: Int) {
         let canAnswer = follower.appliedUpTo.distance(to: appliedUpTo) <= settings.alpha
         let diskFitness = (follower.hasFreeSpace ? 2 : 0) + (follower.syncTime ?? .zero < DiskHealth.slowSync ? 1 : 0)
@@ -104,39 +104,39 @@ extension Group {
         return (fitness, follower.acknowledged, -Int(follower.node.rawValue))
     }
 
-    // MARK: Reach
+    // MARK: Connectivity
 
-    /// How many voters this replica has streams with in both directions, itself included. 0 before the bootstrap. Forwarded commands and
-    /// large messages need streams, while heartbeats may still pass as datagrams (docs/internals/leadership.md, "Reach").
+    /// The number of voters with a two-way stream to this replica, itself included. 0 before the bootstrap. Forwarded commands and large
+    /// messages need streams, while heartbeats may still pass as datagrams (docs/internals/leadership.md, "Reach").
     var reach: Int { chosen.newest?.members.count { $0.isVoter && ($0.node == identity.node || streams.contains($0.node)) } ?? 0 }
 
-    /// False if the follower has less reach than this leader, since it would hand leadership back.
+    /// Whether the follower is connected to as many voters as this leader, or has not said. With fewer, it would hand leadership back.
     private func reachesEnough(_ follower: Follower) -> Bool { follower.reach == 0 || follower.reach >= reach }
 
-    /// Begins a handover to a follower that reaches more voters, and returns whether it did. The follower must have done so for a while,
-    /// because one end of a restored stream notices it before the other, and an overloaded node reads its echoes late.
+    /// Begins a handover to a follower that is connected to more voters, and returns whether it did. Its lead must have lasted a while,
+    /// since one end of a restored stream notices it before the other, and an overloaded node reads replies late.
     private mutating func handOverForReach(_ now: Instant, _ output: inout Output) -> Bool {
         let better = leadership?.followers.filter { follower in
             isLiveSuccessor(follower, now) && follower.hasFreeSpace
                 && follower.reachesMoreSince.map { now - $0 >= settings.reachStableTime + settings.backoffExtraTime } ?? false
         }
         guard let target = better?.max(by: { ($0.reach, $0.acknowledged) < ($1.reach, $1.acknowledged) }) else { return false }
-        // The open slots may need streams to a quorum. Without those, the leader does not wait, and its successor recovers the slots.
+        // Without streams to a quorum, the slots in flight may never be chosen. So don't wait for them: the successor recovers them.
         let isCutOff = !isQuorum(with: otherMemberIDs.filter { streams.contains($0.node) })
         guard isCutOff || isReadable && target.keepsUp(at: now, settings) && now >= backoff.nextHandoverAt else { return false }
         backoff.recordHandover(at: now, settings)
         output.notices.append(.reachesMore(target.node, target.reach, than: reach))
-        if isCutOff { release(to: target.node, now, &output) } else { beginHandover(to: target.node, now, &output) }
+        if isCutOff { releaseLease(to: target.node, now, &output) } else { beginHandover(to: target.node, now, &output) }
         return true
     }
 
     // MARK: Full disks
 
-    /// Whether this leader has to refuse commands that need disk space: no quorum has any, or it has none itself and can't hand over. The
-    /// reserve suffices for the entries that are already open.
+    /// Whether this leader refuses commands that need disk space: no quorum has free space, or the leader has none and can't hand over.
+    /// Entries in flight still fit into the space that each node keeps in reserve.
     package var refusesWrites: Bool {
         guard let leadership else { return false }
-        let hasQuorum = chosen.open.allSatisfy { open in
+        let hasQuorum = chosen.activeConfigurations.allSatisfy { open in
             let own = hasFreeSpace && open.configuration.isVoter(identity.memberID) ? 1 : 0
             return own + leadership.followers.count { $0.hasFreeSpace && open.configuration.isVoter($0.memberID) }
                 >= open.configuration.quorum

@@ -5,7 +5,7 @@ extension Group {
         guard let current = leadership else { return }
         let stallLimit = settings.stallLimit + settings.backoffExtraTime
         if let stall = ledgerStall(at: now), stall > stallLimit { return resign(.ledgerStalled(stall), now, &output) }
-        // A successor would be no better while all tables are busy with the same entry.
+        // Resign over a stalled table only if a follower's table is ahead. Otherwise all tables are busy with the same slow entry.
         if let since = table.busySince, now - since > stallLimit,
             current.followers.contains(where: { canLead($0) && $0.isAhead(of: table.appliedUpTo, for: settings.stallLimit / 2, at: now) })
         {
@@ -13,7 +13,7 @@ extension Group {
         }
         let heardAt = max(confirmedAt ?? current.since, current.since)
         if heardAt > current.since, heardAt > now - settings.baseElectionTimeout { election.noteNearQuorum() }
-        // On a node with many active leaders, late replies wait in its own queue, and an election would only add to the load.
+        // Wait longer on a node with many active leaders. Replies may sit in its own queue, and an election would only add load.
         let silenceMax = settings.baseElectionTimeout * 2 * max(isCrowded ? 5 : 1, longEntryFactor()) + settings.backoffExtraTime
         if now - heardAt > silenceMax + election.allowance, heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
@@ -24,7 +24,7 @@ extension Group {
         if now >= current.nextHeartbeat { sendHeartbeats(now, isCrowded: isCrowded, &output) }
     }
 
-    /// How many times longer than usual a replica may be silent, because of back-off or because long entries are in flight.
+    /// The multiplier for failure detection timeouts. It exceeds 1 during back-off, and while large entries are in flight.
     func timeoutFactor(expecting byteCount: Int = 0) -> Int64 { max(settings.backoff, longEntryFactor(expecting: byteCount)) }
 
     private func longEntryFactor(expecting byteCount: Int = 0) -> Int64 {
@@ -37,8 +37,8 @@ extension Group {
         if let sentAt = leadership?.lastHeartbeat, sentAt < now { sendHeartbeats(now, &output) }
     }
 
-    /// Handles a pause that this machine's clock did not count. Another replica may lead by now, and the table may be older than it seems.
-    /// Leases that this replica has granted last longer than they have to, which does no harm.
+    /// Drops all leases and the staleness bound after a machine pause, during which the clock stood still and another replica may have been
+    /// elected. Leases that this replica has granted just last longer than needed, which does no harm.
     mutating func pauseNoticed(_ now: Instant) {
         let since = now + TimeSpan(nanoseconds: 1)
         freshness = Freshness(notBefore: since)
@@ -52,13 +52,13 @@ extension Group {
         let isIdle = !hasOpenProposals && current.isReady && current.hasSentNoEntries(for: settings.idleAfter, at: now)
         let interval = settings.heartbeatInterval * (isCrowded ? max(3, settings.backoff) : isIdle ? 2 : 1)
         let next = settings.nextHeartbeat(of: identity.incarnation, after: now, interval)
-        if let notice = leadership?.pace(at: now, settings) { output.notices.append(notice) }
+        if let notice = leadership?.updateWritePauses(at: now, settings) { output.notices.append(notice) }
         leadership?.heartbeatSent(at: now, next: next)
         let offer = offerQuiescence(now)
         let holdsLease = leaseHolds(at: now)
         let confirmed = confirmedAt
         let horizon: Slot = horizon
-        // The node's shared heartbeats, and the read leases of a large group, need a lease of full length to start from.
+        // Ask for a lease of full length if the node's shared heartbeats, or the read leases of a large group, will build on it.
         let isFull = offer != nil || isCrowded || settings.backoff > 1 || settings.reads == .everywhere && otherVotesNeeded > 1
         let wanted: TimeSpan =
             !settings.leasedReads ? .zero : isFull ? settings.lease : current.leaseSpans.shortest(interval: interval, settings)
@@ -67,14 +67,14 @@ extension Group {
         let longest = longGrant ?? settings.lease * timeoutFactor()
         let askedLease = longest > settings.lease ? longest : lease
         if current.isReady, let confirmed {
-            // A leader probes itself. Its horizon covers everything acknowledged while it certainly led.
+            // Update the leader's own staleness bound. Its horizon covers all writes acknowledged up to when it last certainly led.
             freshness.note(probe: holdsLease ? now : min(confirmed, now), needs: horizon, appliedUpTo: table.appliedUpTo)
         }
         for (index, follower) in current.followers.enumerated() {
             let boot = peers[follower.node]?.boot
             let probe = leadership?.followers[index].answerProbe(of: boot, confirmedAt: confirmed, holdsLease: holdsLease)
             let acknowledged = Acknowledgement(ballot: current.ballot, upTo: follower.acknowledged)
-            // A follower accepts an offer of quiescence once it has applied what is announced, so an offer needs the whole index.
+            // With an offer of quiescence, announce the full chosen index, since a follower accepts once it has applied what is announced.
             let announced = offer == nil ? follower.window.announcement(of: chosenUpTo, in: log) : chosenUpTo
             let message = Heartbeat(
                 ballot: current.ballot, ballotFirstSlot: current.first, chosenUpTo: announced, sentAt: now,
@@ -93,7 +93,7 @@ extension Group {
         if message.lease > .zero { grant.extend(for: message.ballot, until: now + settings.grantSpan(for: message.lease)) }
         learn(chosenUpTo: message.chosenUpTo, now)
         fetchMissing(announced: message.chosenUpTo, from: leader, now, &output)
-        // The leader must learn of slots that came by snapshot or fetch. It may no longer hold them in memory to send them.
+        // Acknowledge slots that came by snapshot or fetch too, since the leader may no longer have them in memory to resend.
         if chosenUpTo >= acceptor.first { ensureAcknowledgement(now, &output) }
         requestDroppedEntries(from: leader, now, &output)
         if let probe = message.answeredProbe { freshness.note(probe: probe, needs: message.horizon, appliedUpTo: appliedUpTo) }
@@ -119,7 +119,7 @@ extension Group {
         let lease = leadership?.leaseSpans.span(askedAt: message.sentAt) ?? .zero
         leadership?.followers[index].record(message, lease: lease, boot: boot, settings, at: now)
         if confirmedAt != confirmedBefore { leadership?.leaseSpans.noteRenewal(after: now - message.sentAt, at: now, settings) }
-        // A learner gets its vote only within α slots of the leader.
+        // Limit a learner's lag to α slots, since it is promoted to voter only when it is that close to the leader.
         let lagMax = chosen.isVoter(memberID) ? .max : settings.alpha
         if settings.pacesCatchUp {
             leadership?.followers[index].pace.review(leader: table.appliedUpTo, follower: message.appliedUpTo, lagMax: lagMax, at: now)

@@ -67,7 +67,7 @@ extension Group {
     }
 
     mutating func handle(_ message: Accepted, from memberID: MemberID, _ now: Instant, _ output: inout Output) {
-        guard leads != nil else { return count(message.acknowledgement, ofPeer: memberID, now) }
+        guard leads != nil else { return countVote(message.acknowledgement, ofPeer: memberID, now) }
         guard let index = leadership?.index(of: memberID), message.acknowledgement.ballot == leadership?.ballot else { return }
         record(message.acknowledgement, of: memberID, at: index, now)
         advanceChosen(now, &output)
@@ -78,7 +78,7 @@ extension Group {
     mutating func record(_ acknowledgement: Acknowledgement, of memberID: MemberID, at index: Int, _ now: Instant) {
         guard let first = leadership?.first, acknowledgement.ballot == leadership?.ballot else { return }
         leadership?.followers[index].window.acknowledge(upTo: acknowledgement.upTo, in: log, settings, at: now)
-        // An acknowledgement that ends before the ballot's first slot does not prove that its sender holds anything.
+        // Remember the acknowledgement only if it covers a slot of this ballot. Otherwise its sender may have stored nothing.
         if acknowledgement.upTo >= first { peers.note(acknowledgement, of: memberID) }
     }
 
@@ -148,7 +148,7 @@ extension Group {
     /// promised this leader's ballot. Without a new phase 1, a candidate with a lower ballot could fetch that configuration and get a slot
     /// chosen by those members.
     private mutating func prepareAgain(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {
-        guard let release = leadership?.release else { return }
+        guard let release = leadership?.handoverMessage else { return }
         stepDown(reason, now, &output)
         startPhaseOne(releasing: release, now, &output)
     }

@@ -2,10 +2,10 @@ import DecreeInvariants
 
 /// Lets followers learn that a slot is chosen before the leader does (docs/internals/distance.md, "Early learning").
 extension Group {
-    /// Whether the leader may mark slots and grant read leases. Both rely on the voters of a single configuration.
+    /// Whether the leader may let followers learn slots early, and grant read leases. Neither is safe while the members change.
     var mayMarkOrGrantReads: Bool { isReadable && level >= .floor && !isChangeInFlight }
 
-    /// No replica treats a slot above this one as chosen, as long as this replica holds the leader's lease or a read lease.
+    /// The highest slot that any replica may regard as chosen. Valid while this replica holds the leader's lease or a read lease.
     package var horizon: Slot { max(chosenUpTo, leadership?.markedUpTo ?? (acceptor.lease == nil ? .none : acceptor.upTo)) }
 
     /// The entries after `slot`, up to the horizon, that are not known to be chosen.
@@ -18,17 +18,17 @@ extension Group {
 
     // MARK: The leader
 
-    /// Decides which followers get a mark for the slots proposed so far: all holders of read leases, and the nodes whose clients wait.
+    /// Picks the followers that may count the votes for the slots proposed so far: those with read leases, and those whose clients wait.
     mutating func planMarks(forClientsAt nodes: [NodeID]) {
         guard !nodes.isEmpty || leadership?.hasHolders == true, let current = leadership, mayMarkOrGrantReads else { return }
-        // In a larger group only the acknowledgements of holders could complete a follower's quorum.
+        // If a quorum needs more than the leader and one follower, marks help only if leaseholders send their acknowledgements around.
         guard otherVotesNeeded == 1 || current.hasHolders else { return }
         for (index, follower) in current.followers.enumerated() where canLead(follower) {
             if follower.holder.holdsLease || nodes.contains(follower.node) { leadership?.followers[index].awaitedMark = current.last }
         }
     }
 
-    /// Sends the marks that followers wait for. A mark covers only slots that are durable on the leader, so each sync may allow another.
+    /// Sends the pending marks, which let followers count votes themselves. A mark covers only slots that the leader has synced.
     mutating func sendMarks(backedBy durable: DurableClaim, _ output: inout Output) {
         guard leadership?.owesMarks == true, let current = leadership else { return }
         for (index, follower) in current.followers.enumerated() {
@@ -47,8 +47,8 @@ extension Group {
         learnEarly(now)
     }
 
-    /// Counts the acknowledgement that a holder has sent to this follower.
-    mutating func count(_ acknowledgement: Acknowledgement, ofPeer memberID: MemberID, _ now: Instant) {
+    /// Counts an acknowledgement that a follower with a read lease has sent directly to this follower.
+    mutating func countVote(_ acknowledgement: Acknowledgement, ofPeer memberID: MemberID, _ now: Instant) {
         guard acknowledgement.ballot == acceptor.ballot, acknowledgement.ballot.node != identity.node else { return }
         acceptor.learner.note(acknowledged: acknowledgement.upTo, by: memberID)
         learnEarly(now)

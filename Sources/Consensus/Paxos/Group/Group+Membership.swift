@@ -13,7 +13,7 @@ extension Group {
     /// The two kinds exclude each other: a new member has to support the settings, and the leader asks all members before it changes them.
     var isChangeInFlight: Bool { isConfigurationPending || log.changes.contains { $0 > chosenUpTo && log[$0]?.ballot == acceptor.ballot } }
 
-    /// Continues a change that this leader or an earlier one has begun.
+    /// Takes the next step in a change of members, which this leader or an earlier one has begun.
     mutating func tickConfiguration(_ now: Instant, _ output: inout Output) {
         guard let current = leadership, current.isStable, proposalCapacity > 0, let newest = chosen.configurations.last else { return }
         if isConfigurationPending {
@@ -28,7 +28,7 @@ extension Group {
         if let memberRequest, now < memberRequest.expiresAt { return changeMembers(to: memberRequest.nodes, now, &output) }
         guard let learner = newest.configuration.nextLearner, !isChangeInFlight else { return }
         let next = newest.configuration.next(with: Configuration.Member(learner.memberID))
-        // If the quorum stays the same, no write has to wait for the new voter. So it need not prove that it keeps up.
+        // If the quorum's size stays the same, no write will wait for the new voter, so it need not have kept up for long.
         guard hasCaughtUp(learner, now) || next.quorum == newest.configuration.quorum && isCurrent(learner, now) else { return }
         output.notices.append(.promotes(learner.node))
         propose([.configuration(next)], now, &output)
@@ -36,7 +36,7 @@ extension Group {
 
     /// Proposes no-operations, so that a configuration governs soon even without writes.
     private mutating func fillWindow(after last: Slot, upTo end: Slot, _ now: Instant, _ output: inout Output) {
-        // Too many in one batch would leave slow nodes no time for heartbeats.
+        // Limit the batch, since a large one would leave slow nodes no time for heartbeats.
         let count = min(last.distance(to: end), proposalCapacity, settings.openNoOperationsMax - chosenUpTo.distance(to: last))
         propose(Array(repeating: .noOperation, count: max(0, count)), now, &output)
     }
@@ -48,8 +48,8 @@ extension Group {
         propose([.settings(ReplicatedSettings(level: target, alpha: settings.alpha))], now, &output)
     }
 
-    /// A higher feature level that every member supports, if any. No member need answer for the floor, since older programs are refused.
-    /// Nor for the level that the first members reported during the bootstrap.
+    /// The higher feature level that every member supports, if any. Two levels need no confirmation: the oldest supported one, since older
+    /// programs are refused, and the one that the first members reported during the bootstrap.
     func nextLevel(_ now: Instant) -> FeatureLevel? {
         let certain = max(.floor, chosen.newest?.number == 1 ? chosen.firstLevel : .floor)
         if level < certain { return certain }
@@ -64,7 +64,7 @@ extension Group {
         guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNotOtherMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
         guard newcomer.level >= level else { return .refused(.isTooOld(for: level)) }
-        // The lost incarnation loses its vote immediately. Otherwise no replica could make up for that vote while the learner catches up.
+        // Remove the lost member's vote now. Otherwise the quorum would still count it while the learner catches up.
         let next = newest.next(with: Configuration.Member(newcomer.memberID, isVoter: false))
         // Every quorum has to include a full replica, both while the newcomer is a learner and once it votes.
         guard !next.members.hasWitnessQuorum, !next.members.filter(\.isVoter).hasWitnessQuorum else { return .refused(.tooManyWitnesses) }
@@ -113,7 +113,7 @@ extension Group {
         guard learners.isEmpty else { return propose(members: newest.members + learners, after: newest, now, &output) }
         let wanted = newest.members.filter { nodes.contains($0.node) }
         guard wanted.count == nodes.count, wanted.allSatisfy({ $0.isVoter || hasCaughtUp($0, now) }) else { return }
-        // The group would stop if most of its new members were down.
+        // Wait until most of the new members are up. Otherwise the group would lose its quorum.
         guard wanted.count(where: { isUp($0, now) }) > wanted.count / 2 else { return }
         // A new witness lacks the older slots. So wait until no full replica needs them from the members that leave.
         if wanted.contains(where: \.isWitness), wanted.hasWitnessQuorum || wanted.contains(where: { !$0.isWitness && !isUp($0, now) }) {
@@ -151,7 +151,7 @@ extension Group {
     private func hasCaughtUp(_ learner: Configuration.Member, _ now: Instant) -> Bool {
         guard let leadership, let follower = leadership.followers.first(where: { $0.memberID == learner.memberID }) else { return false }
         guard follower.keepsUp(at: now, settings), let since = follower.currentSince else { return false }
-        // Under steady writes a distant learner always lacks those of one round trip. Waiting longer would not bring it closer.
+        // Also accept a learner that has kept up for long. Under steady writes, a distant one always lags by a round trip.
         return follower.acknowledged.distance(to: leadership.last) <= settings.alpha / 8 || now - since >= settings.handoverStableTime * 4
     }
 
@@ -178,7 +178,7 @@ extension Group {
 }
 
 extension Configuration {
-    /// The first learner whose vote leaves a full replica in every quorum.
+    /// The first learner that can be promoted without the witnesses alone becoming a quorum.
     fileprivate var nextLearner: Member? { members.first { !$0.isVoter && !(members.filter(\.isVoter) + [$0]).hasWitnessQuorum } }
 
     /// The next configuration, in which this member replaces the current one of its node.

@@ -4,7 +4,7 @@ import DecreeInvariants
 extension Group {
     func send(_ message: ImmediateMessage, to node: NodeID, _ output: inout Output) { transmit(message.message, to: node, &output) }
 
-    /// The only way to send `prepare`, `promise`, `accepted` and `mark`. It takes the claim whose write has been synced.
+    /// Sends `prepare`, `promise`, `accepted` or `mark`. These depend on a ledger write, and `durable` proves that it is synced.
     func send(_ message: Message, backedBy durable: DurableClaim, to node: NodeID, _ output: inout Output) {
         invariant(durable.claim.covers(message), "a message that rests on a write leaves with that write's claim")
         transmit(message, to: node, &output)
@@ -24,7 +24,7 @@ extension Group {
         else { return false }
         let newest = peers.newerConfiguration ?? chosen.newest
         let isKnown = chosen.isMember(sender.memberID) || peers.newerConfiguration?.names(sender.memberID) ?? false
-        // Open slots may still need a replaced incarnation. Its messages count, but messages to its node stay addressed to the newer one.
+        // Accept messages of a replaced member, whose votes unchosen slots may still need. Replies stay addressed to its successor.
         let hasOtherIncarnation = newest?.member(sender.node).map { $0.incarnation != sender.incarnation } ?? false
         if case .introduction(let message) = envelope.message {
             guard hasOtherIncarnation || isBootstrapped && !isKnown else { return admits(message, in: envelope, now, &output) }
@@ -51,7 +51,7 @@ extension Group {
 
     // MARK: This replica's own start
 
-    /// Whether the sender remembers something of this incarnation that the ledger lacks. If so, this replica stops voting permanently.
+    /// Returns true, and stops voting for good, if the sender remembers more of this replica than the ledger holds (a rollback).
     private mutating func revealsRollback(_ envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
         guard envelope.to.incarnation == identity.incarnation,
             let evidence = handshake.rollbackEvidence(in: envelope, promised: promised, chosenUpTo: chosenUpTo, log: log)
@@ -64,7 +64,7 @@ extension Group {
         return true
     }
 
-    /// Whether the sender's messages count. They do once it has answered the handshake, and all other peers have answered or timed out.
+    /// Returns whether the sender has answered the handshake, and all other peers have too or timed out. Asks a silent sender again.
     private mutating func hasFinishedHandshake(with sender: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
         guard handshake.isRequired else { return true }
         guard peers[sender]?.hasAnswered == false else { return handshake.hasFinished(with: peers, at: now) }
@@ -99,16 +99,16 @@ extension Group {
         guard sender.boot.hasNumber || known.boot.hasNumber else { return peers.admit(sender) }
         let isFirst = known.incarnation != sender.incarnation || known.boot == .unknown
         if !isFirst, sender.boot == known.boot { return true }
-        // Two boots with the same count belong to two copies of a directory. A boot without a random number belongs to an older release,
-        // which can't open newer files.
+        // Require a higher count of starts, since equal counts mean two copies of one directory. A boot without a random number comes from
+        // an older release, which can't open newer files.
         guard isFirst || sender.boot > known.boot && sender.boot.count > known.boot.count else {
             if message.wantsAnswer { introduce(to: sender.node, wantsAnswer: false, &output) }
             return false
         }
-        // An answer proves that the peer has seen the remembered boot, and that its ledger holds it.
+        // Store the new boot only after an answer, which proves that the peer's ledger holds the boot that is remembered here.
         if isFirst || !message.wantsAnswer, let memory = peers.beginStoring(sender) {
             write(peers: [memory], now, &output)
-            durability.hold(.remember(sender))
+            durability.hold(.storePeerBoot(sender))
         }
         return true
     }

@@ -4,7 +4,7 @@ enum Quiescence: Hashable, Sendable {
     case follows(NodeID, GroupTicket)
 }
 
-/// A group without traffic stops its heartbeats, and `NodeLeases` renews its lease (docs/internals/quiescence.md).
+/// Quiescence: an idle group stops its own heartbeats, and `NodeLeases` renews its lease (docs/internals/quiescence.md).
 extension Group {
     /// Ends quiescence, so that the usual deadlines apply again.
     mutating func wake() {
@@ -12,7 +12,7 @@ extension Group {
         leadership?.withdrawQuiescenceOffer()
     }
 
-    /// When a quiescent leader sends heartbeats of its own again. The groups of a node do so at different times.
+    /// When a quiescent leader next sends heartbeats of its own. The times of a node's groups are staggered.
     var quiescenceEndsAt: Instant? {
         guard let quiescence else { return nil }
         guard case .leads(let since) = quiescence else { return .distantFuture }
@@ -20,7 +20,7 @@ extension Group {
         return backoff.nextHandoverAt > since ? min(end, backoff.nextHandoverAt) : end
     }
 
-    /// Returns the ticket with which the next heartbeats offer quiescence. If the group is not idle, wakes it and returns nil.
+    /// Offers quiescence if the group is idle, and returns its ID for the node's shared heartbeats. Otherwise wakes it and returns nil.
     mutating func offerQuiescence(_ now: Instant) -> GroupTicket? {
         guard let ticket, isIdleForQuiescence(now) else {
             wake()
@@ -34,7 +34,7 @@ extension Group {
     mutating func noteQuiescence(in message: HeartbeatReply, at index: Int, _ now: Instant) {
         guard let since = leadership?.offersQuiescenceSince else { return }
         guard isIdleForQuiescence(now) else { return wake() }
-        // A reply to an earlier offer does not cover what was chosen since.
+        // Ignore replies to an earlier offer, since more slots may have been chosen since.
         if message.sentAt >= since { leadership?.followers[index].isQuiescent = message.isQuiescent && message.appliedUpTo == chosen.upTo }
         quiesceIfAgreed(now)
     }
@@ -57,7 +57,7 @@ extension Group {
             let mayTakeOver = canLead(follower) && (isPreferred || follower.reachesMoreSince != nil || isFaster)
             guard isVoter(follower) else { return false }
             if isSilent(follower, now) { return !follower.holder.holdsLease }
-            // The node's heartbeats renew read leases, but neither begin nor end one.
+            // Stay awake until read leases are as they should be, since shared heartbeats only renew them, and can't grant or end one.
             return isCurrent && !mayTakeOver && follower.holder.holdsLease == shouldHoldLease(follower)
         }
     }

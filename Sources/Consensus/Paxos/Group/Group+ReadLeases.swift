@@ -1,9 +1,9 @@
 /// Lets followers answer linearizable reads (docs/internals/distance.md, "Read leases").
 extension Group {
-    /// The followers that this leader's writes wait for, ascending.
+    /// The followers that hold read leases, ascending. Every write waits for their acknowledgements.
     package var holders: [NodeID] { leadership?.holders ?? [] }
 
-    mutating func use(_ reads: ReadMode) {
+    mutating func setReadMode(_ reads: ReadMode) {
         if reads == .quorum { acceptor.lease = nil }
         settings.reads = reads
     }
@@ -58,7 +58,7 @@ extension Group {
         advanceChosen(now, &output)
     }
 
-    // MARK: A holder
+    // MARK: A follower with a read lease
 
     mutating func handle(_ message: ReadGrant, in envelope: Envelope, _ now: Instant) {
         guard message.ballot == promised, message.ballot == acceptor.ballot, message.ballot.node == envelope.from.node else { return }
@@ -75,8 +75,8 @@ extension Group {
         return lease.endsAt
     }
 
-    /// Sends a holder's acknowledgement directly to the other followers, which wait for it. Via the leader it would take half a round trip
-    /// longer.
+    /// If this follower holds a read lease, sends its acknowledgement directly to the other followers, which wait for it. Going through the
+    /// leader would take half a round trip longer.
     func shareAcknowledgement(_ message: Accepted, backedBy durable: DurableClaim, _ output: inout Output) {
         guard acceptor.lease != nil else { return }
         for memberID in otherMemberIDs where memberID.node != acceptor.ballot.node && !memberID.incarnation.isWitness {

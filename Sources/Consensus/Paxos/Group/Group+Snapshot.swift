@@ -33,7 +33,7 @@ extension Group {
         nextIntroduction = now
     }
 
-    /// Requests a snapshot once. The driver then tries one peer after the other.
+    /// Asks the driver for the needed snapshot, only once. The driver then tries one peer after the other.
     mutating func requestSnapshot(_ now: Instant, _ output: inout Output) {
         guard let awaited = catchUp.snapshot, !awaited.isRequested,
             awaited.peer != nil || liveFollower != nil || now >= catchUp.snapshotDeadline(settings), let need = awaitsSnapshot
@@ -54,7 +54,7 @@ extension Group {
     private var liveFollower: NodeID? {
         otherMemberIDs.first { memberID in
             guard memberID.node != election.leader, let peer = peers[memberID.node] else { return false }
-            // The ledger's record of a peer may be old, so the peer must have answered the handshake.
+            // Require an answer to the handshake, since the stored record of a peer does not show that it is up.
             return peer.incarnation == memberID.incarnation && (peer.hasAnswered || !handshake.isRequired)
         }?.node
     }
@@ -77,7 +77,7 @@ extension Group {
         settings.alpha = chosen.alpha
         durability.snapshotInstalled(upTo: end, chosenUpTo: chosenUpTo)
         table.advance(to: end, at: now)
-        freshness.applied(upTo: end)
+        freshness.recordApplied(upTo: end)
         output.notices.append(.snapshotInstalled(snapshot.slot))
         // If the ledger could not fill the gap between the snapshot and the entries in memory, only a newer snapshot can.
         guard end >= log.start.previous else { return catchUp.awaitSnapshot(atLeast: log.start.previous, at: now) }
@@ -88,7 +88,7 @@ extension Group {
         if let leader = election.leader { fetchMissing(announced: acceptor.announced, from: leader, now, &output) }
     }
 
-    /// Makes a learner a member after its first snapshot. If the ledger has recorded that for a voter that lost its state, this undoes it.
+    /// Makes a learner a member after its first snapshot. A voter that lost its state must not rejoin, so it stays a non-member.
     private mutating func finishJoining(as membership: Membership, _ now: Instant, _ output: inout Output) {
         guard membership.stage == .bootstrapped, stage == .notMember, !durability.isStagePending else { return }
         guard let member = chosen.newest?.member(identity.node), member.memberID == identity.memberID, !member.isVoter else {

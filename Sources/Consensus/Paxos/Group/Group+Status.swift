@@ -22,7 +22,7 @@ extension Group {
     /// Whether this leader has proposed something that is not known to be chosen.
     package var hasOpenProposals: Bool { leadership.map { chosenUpTo < $0.last } ?? false }
     /// Whether a chosen configuration does not govern all open slots yet.
-    package var isConfigurationPending: Bool { chosen.open.count > 1 }
+    package var isConfigurationPending: Bool { chosen.activeConfigurations.count > 1 }
     /// The nodes that a bootstrap waits for.
     package var awaitedMembers: [NodeID] { stage.isBeforeBootstrap ? bootstrap.missing : [] }
     /// Why the bootstrap can't finish by itself. Nil if it still may.
@@ -38,7 +38,7 @@ extension Group {
         return backoff.nextHandoverAt - now
     }
 
-    /// The peer that remembers more of this replica than its ledger holds, if any.
+    /// The peer that detected that this replica's directory was rolled back to an older copy, if any.
     package var olderCopyReporter: NodeID? { bootstrap.membership.reporter }
 
     /// Whether the newest configuration governs all slots after this one. False before the bootstrap.
@@ -111,18 +111,18 @@ extension Group {
 
     // MARK: Reads
 
-    /// The latest moment on this leader's clock after which a quorum still followed it: the quorum-th newest `sentAt` echoed. Nil if this
-    /// replica does not lead, or no quorum has answered yet.
+    /// The send time of the newest heartbeat that a quorum has answered, so this replica still led then. Nil if it does not lead, or no
+    /// quorum has answered yet.
     package var confirmedAt: Instant? { reachedByQuorum { $0.echoed } }
 
     /// When the leader's lease ends. Nil if this replica has none.
     var leaseEnd: Instant? { settings.leasedReads ? reachedByQuorum { $0.grantEnd } : nil }
 
-    /// The latest moment that enough followers have reached to be a quorum with this leader.
+    /// The latest time that `moment` returns or exceeds for enough followers to form a quorum with this leader.
     @inline(__always) private func reachedByQuorum(_ moment: @escaping (Follower) -> Instant?) -> Instant? {
         guard let leadership else { return nil }
         var confirmed = Instant.distantFuture
-        for open in chosen.open {
+        for open in chosen.activeConfigurations {
             let others = open.configuration.quorum - (open.configuration.isVoter(identity.memberID) ? 1 : 0)
             guard others > 0 else { continue }
             // This runs on every step of a leader, so it avoids sorting, which would allocate.
@@ -140,10 +140,9 @@ extension Group {
             isCurrentLeader: isReadable && appliedUpTo == horizon, asOf: freshness.asOf)
     }
 
-    /// Whether this leader may answer reads. It may once it has applied everything that phase 1 reported, and an entry of its own.
+    /// Whether this leader may answer reads: it has applied all entries of earlier leaders, and the first one of its own.
     package var isReadable: Bool { leadership?.isReady ?? false }
 
-    /// Whether this replica holds the leader's lease.
     package func leaseHolds(at now: Instant) -> Bool { leads != nil && readStatus.leaseHolds(at: now) }
     package func staleness(at now: Instant) -> TimeSpan? { readStatus.staleness(at: now) }
 }

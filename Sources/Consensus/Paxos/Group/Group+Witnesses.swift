@@ -5,11 +5,11 @@ extension Group {
 
     // MARK: Log retention
 
-    /// This replica will not fetch slots up to here, even after a crash. Nil in a group without witnesses.
+    /// The last slot that this replica has durably, and so will never fetch again. Nil in a group without witnesses.
     var storedUpTo: Slot? { hasWitnesses ? min(durability.chosenSynced, appliedUpTo) : nil }
 
-    /// No full replica will fetch slots up to here. Every member keeps the later ones, since a witness can't send a snapshot instead.
-    /// Nil in a group without witnesses.
+    /// The last slot that all full replicas have durably. Every member keeps the later ones in its log, since a witness can't send a
+    /// snapshot instead. Nil in a group without witnesses.
     package var storedByAll: Slot? { hasWitnesses ? storedSlots.min() : nil }
 
     /// The known values of `storedUpTo`. A leader knows one for each full replica, and a follower only the lowest. A replica that has not
@@ -25,11 +25,11 @@ extension Group {
     /// The most configurations that a `LogStart` includes besides the first, so that it fits one message. Older ones govern no open slot.
     private static let logStartConfigurationsMax = 64
 
-    /// Where the log of the witness at `node` should begin. No slot after `atLeast` is skipped if a full replica may fetch it from the
-    /// witness. Nil if this replica is too far behind to tell.
+    /// Returns where the log of the witness at `node` should begin: not before `atLeast`, and early enough for all slots that a full
+    /// replica may still fetch from it. Nil if this replica is too far behind to tell.
     /// - Parameter isLogFull: this log is constantly dropping its oldest rows, so the witness could not fetch them in time.
     package func logStart(for node: NodeID, atLeast: Slot, isLogFull: Bool) -> LogStart? {
-        // In an earlier configuration a voter may be a learner. A voter that lost its state could then join again.
+        // Start no earlier than the witness's current role. Before that, a voter that lost its state could rejoin as a learner.
         guard isBootstrapped, let member = chosen.newest?.member(node), member.isWitness,
             let admission = chosen.configurations.first(where: { $0.configuration.members.contains(member) })
         else { return nil }

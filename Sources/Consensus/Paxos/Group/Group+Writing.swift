@@ -36,8 +36,8 @@ extension Group {
         durability.chosenLagsSince.map { $0 + settings.chosenPersistDelay * durability.chosenDelayFactor } ?? .distantFuture
     }
 
-    /// Lets the chosen index wait longer for another write when many ledgers would each need a sync for theirs. The delay stays short
-    /// during a change of members, which is complete only once the index is stored.
+    /// Lengthens the delay before the chosen index gets a write of its own, if `count` ledgers would each need such a sync. The delay stays
+    /// short during a change of members, which is complete only once the index is stored.
     package mutating func stretchChosenDelay(waitingLedgers count: Int) {
         durability.chosenDelayFactor = isConfigurationInForce(after: durability.chosenWritten) ? Int64(min(max(count - 1, 1), 20)) : 1
     }
@@ -48,7 +48,7 @@ extension Group {
         if durability.unsyncedSince == nil { write(now, &output) } else { durability.postponeChosenIndex(at: now) }
     }
 
-    mutating func persisted(_ receipt: SyncReceipt, _ now: Instant, _ output: inout Output) {
+    mutating func handleSyncReceipt(_ receipt: SyncReceipt, _ now: Instant, _ output: inout Output) {
         if let index = receipt.chosenUpTo, hasWitnesses { durability.chosenIndexSynced(upTo: index) }
         if let time = receipt.syncTime { record(syncTime: time, now, &output) }
         var accepted: DurableClaim?
@@ -59,8 +59,8 @@ extension Group {
             case .promise(let ballot, let candidate, let from): sendPromise(ballot, to: candidate, from: from, backedBy: durable, &output)
             case .accept: accepted = durable
             case .enter(let stage): stageIsDurable(stage, now, &output)
-            case .remember(let replica): startIsDurable(replica, now, &output)
-            case .store, .choose: break
+            case .storePeerBoot(let replica): startIsDurable(replica, now, &output)
+            case .storeFetchedEntries, .storeChosenRows: break
             }
         }
         if let accepted { acceptanceIsDurable(accepted, now, &output) }
@@ -93,14 +93,14 @@ extension Group {
         table.giveToTable(upTo: min(appliableUpTo, appliedUpTo.advanced(by: settings.applyingEntriesMax)), from: log, at: now, &output)
     }
 
-    mutating func applied(upTo slot: Slot, _ now: Instant, _ output: inout Output) {
+    mutating func recordApplied(upTo slot: Slot, _ now: Instant, _ output: inout Output) {
         invariant(slot <= handedUpTo, "what is applied was handed out")
-        // A lower report comes from a table that a snapshot has replaced.
+        // Ignore a lower slot: it was reported by a table that a snapshot has since replaced.
         guard slot >= appliedUpTo else { return }
         table.advance(to: slot, at: now)
         while log.start <= slot, log.count > settings.retainedEntriesMax || log.byteCount > settings.retainedBytesMax { log.dropFirst() }
-        freshness.applied(upTo: slot)
-        leadership?.applied(upTo: slot)
+        freshness.recordApplied(upTo: slot)
+        leadership?.recordApplied(upTo: slot)
         if catchUp.waitsForTable, tableHasCapacity { sendFetch(now, &output) }
     }
 }

@@ -40,7 +40,6 @@ package struct Group: Hashable, Sendable {
     var quiescence: Quiescence?
     var grant: LeaseGrant
     var freshness = Freshness()
-    /// When this witness last announced its chosen index.
     var announcedAt = Instant.zero
 
     /// Whether this node's disk has free space beyond its reserve.
@@ -55,7 +54,7 @@ package struct Group: Hashable, Sendable {
     ///   - rolledUpTo: the slot that the table has reached already. Nil if that is `appliedUpTo`. This replica does not lead before the
     ///     rest is applied.
     ///   - otherNodes: the cluster's nodes that are not first members.
-    ///   - aloneSince: since when no earlier process of this replica can have acted. `now` if that is unknown.
+    ///   - earlierProcessesEndedBy: a time after which no earlier process of this replica can have acted. `now` if that is unknown.
     package init(
         state: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, firstMembers: [NodeID], otherNodes: [NodeID] = [],
         preferredLeader: NodeID?, settings: Settings, ticket: GroupTicket? = nil,
@@ -76,16 +75,18 @@ package struct Group: Hashable, Sendable {
         bootstrap = Bootstrap(
             identity: identity, origin: state.origin, membership: state.membership, firstMembers: firstMembers, otherNodes: otherNodes,
             supportedLevel: settings.supportedLevel)
-        let members = chosen.open.flatMap(\.configuration.members).map(\.node) + (bootstrap.stage == .bootstrapped ? [] : firstMembers)
+        let members =
+            chosen.activeConfigurations.flatMap(\.configuration.members).map(\.node)
+            + (bootstrap.stage == .bootstrapped ? [] : firstMembers)
         peers = Peers(of: identity.node, nodes: members, remembering: state.peers)
         let earlierProcessesEndedBy = min(earlierProcessesEndedBy ?? now, now)
         let isPreferred = preferredLeader.map { $0 == state.identity.node }
         election = ElectionTimer(
             earlierProcessesEndedBy: earlierProcessesEndedBy, isPreferred: isPreferred, random: random, settings, at: now)
         grant = LeaseGrant(boot: identity.boot, earlierProcessesEndedBy: earlierProcessesEndedBy, settings: settings)
-        // This replica can't promise anything before that moment anyway.
+        // Let the handshake wait as long as an earlier process's lease may last, since nothing can be promised before that anyway.
         handshake = Handshake(state: state, timesOutAt: grant.endsAt)
-        for open in chosen.open { peers.include(open.configuration) }
+        for open in chosen.activeConfigurations { peers.include(open.configuration) }
         if appliedUpTo < chosenUpTo { catchUp.awaitSnapshot(atLeast: max(state.compactedUpTo, appliedUpTo.next), at: now) }
     }
 
@@ -104,18 +105,18 @@ package struct Group: Hashable, Sendable {
         case .ticked(let random, let mayCampaign, let isCrowded):
             election.random = random
             tick(now, mayCampaign: mayCampaign, isCrowded: isCrowded, &output)
-        case .persisted(let receipt): persisted(receipt, now, &output)
-        case .applied(let slot): applied(upTo: slot, now, &output)
+        case .persisted(let receipt): handleSyncReceipt(receipt, now, &output)
+        case .applied(let slot): recordApplied(upTo: slot, now, &output)
         case .ledgerRead(let request, let rows): answerFetch(request, with: rows, now, &output)
         case .snapshotInstalled(let snapshot): installed(snapshot, now, &output)
         case .snapshotNotFound: continueWithoutSnapshot(now)
         case .replacementWanted(let node): output.notices.append(.replacement(of: node, proposeReplacement(of: node, now, &output)))
         case .membersWanted(let nodes): requestMembers(nodes, now, &output)
-        case .hasNoReplica(let node): hasNoReplica(node, now, &output)
+        case .hasNoReplica(let node): handleNodeWithoutReplica(node, now, &output)
         case .freeSpaceChanged(let hasFreeSpace): self.hasFreeSpace = hasFreeSpace
         case .streamsChanged(let nodes): streams = nodes
         case .streamClosed(let node): noteClosedStream(to: node, now)
-        case .readsChanged(let reads): use(reads)
+        case .readsChanged(let reads): setReadMode(reads)
         case .pauseNoticed: pauseNoticed(now)
         case .confirmationWanted: confirmLeadership(now, &output)
         case .longCommandAnnounced(let byteCount):
@@ -125,9 +126,9 @@ package struct Group: Hashable, Sendable {
         }
         if leads != nil, isConfigurationPending { tickConfiguration(now, &output) }
         if let target = leadership?.handover?.target { completeHandover(to: target, now, &output) }
-        // Any message may reveal that this replica is an older copy.
+        // End quiescence if this replica is no longer a member. Any message can reveal that its directory was rolled back.
         if !isBootstrapped { wake() }
-        // Only a leader that is awake notices that its ledger stalls.
+        // Stay awake while a write is pending, since a quiescent leader would not notice that its ledger stalls.
         if leads != nil, case .some = output.write { wake() }
         giveToTable(now, &output)
         requestSnapshot(now, &output)
@@ -159,7 +160,7 @@ package struct Group: Hashable, Sendable {
         case .chosenEntries(let message): handle(message, from: sender, now, &output)
         case .handover(let message): handle(message, from: sender, now, &output)
         }
-        // The write that stores a promise also stores it as evidence against an older copy of the sender.
+        // Record the sender's ballot with the promise, in order to detect later that the sender's directory was rolled back.
         if promised > promisedBefore, promised.node == sender, let memory = peers.note(promised: promised, of: memberID) {
             write(peers: [memory], now, &output)
         }

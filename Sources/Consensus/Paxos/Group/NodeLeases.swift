@@ -44,7 +44,7 @@ package struct NodeLeases: Hashable, Sendable {
         let ticket: GroupTicket
         var contactAt: Instant
         var readLease: HeldLease?
-        /// Whether this replica is the preferred leader, and has reported that its node starves. Only an active group can retract that.
+        /// Whether this preferred leader has reported CPU starvation. Its group must wake when that ends, to report the recovery.
         let awaitsRecovery: Bool
         var grantedUntil = Instant.zero
         var answeredProbe: Instant?
@@ -52,11 +52,11 @@ package struct NodeLeases: Hashable, Sendable {
 
     private let process: UInt64
     private var settings: Settings
-    /// The groups that this node leads, and below those that it follows. Both are keyed by this node's own ticket numbers.
+    /// The quiescent groups that this node leads and follows, by `GroupTicket.number`.
     private var led: [UInt16: LedGroup] = [:]
     private var followed: [UInt16: FollowedGroup] = [:]
     private var probes: [NodeID: Probe] = [:]
-    /// The probes that can't be answered until lapsed leases are renewed. Newer ones do not replace them, or none might ever be answered.
+    /// Peers' clock readings that can be echoed only once lapsed leases are renewed. Newer ones don't replace them, or none might ever be.
     private var waitingProbes: [NodeID: Probe] = [:]
     /// No lease is trusted before this moment, since it may predate a pause of the machine.
     private var trustsLeasesFrom = Instant.zero
@@ -67,7 +67,7 @@ package struct NodeLeases: Hashable, Sendable {
         self.settings = settings
     }
 
-    /// Makes a group's ticket. `number` must belong to one group for as long as the process runs.
+    /// Returns a group's ID in shared heartbeats. `number` must belong to one group for as long as the process runs.
     package func ticket(_ number: UInt16) -> GroupTicket { GroupTicket(process: process, number: number) }
 
     // MARK: Groups
@@ -98,7 +98,7 @@ package struct NodeLeases: Hashable, Sendable {
         followed[number] = nil
     }
 
-    /// Copies to a quiescent group what its own heartbeats would have told it.
+    /// Copies the leases, contact times and staleness bound that shared heartbeats have renewed into a quiescent group.
     package func update(_ group: inout Group) {
         guard let number = group.ticket?.number else { return }
         var isRenewed = false
@@ -155,7 +155,7 @@ package struct NodeLeases: Hashable, Sendable {
         return output
     }
 
-    /// The probe that the next heartbeat may echo. Every group in that heartbeat must still have led after the probe arrived.
+    /// Returns the peer's clock reading (probe) for the next heartbeat to echo. It must have arrived while all those groups still led.
     private mutating func answerProbe(of node: NodeID, arrivedBefore leaseEnd: Instant) -> ProcessTime? {
         guard let newest = probes[node] else { return nil }
         let waiting = waitingProbes.removeValue(forKey: node) ?? newest
@@ -169,13 +169,13 @@ package struct NodeLeases: Hashable, Sendable {
         var grants: [NodeID: NodeReadGrants] = [:]
         for number in numbers {
             guard let entry = led[number] else { continue }
-            for (index, holder) in entry.followers.enumerated() {
-                var ends: [Instant] { entry.followers.filter { $0.node != holder.node }.map(\.grantEnd) }
-                guard let end = holder.readLeaseEnd, let start = probes[holder.node]?.arrivedAt,
+            for (index, follower) in entry.followers.enumerated() {
+                var ends: [Instant] { entry.followers.filter { $0.node != follower.node }.map(\.grantEnd) }
+                guard let end = follower.readLeaseEnd, let start = probes[follower.node]?.arrivedAt,
                     let span = settings.readLease(from: start, otherGrants: ends, grantsNeeded: entry.grantsNeeded)
                 else { continue }
                 led[number]?.followers[index].readLeaseEnd = max(end, start + settings.grantSpan(for: span))
-                grants[holder.node, default: NodeReadGrants(lease: span)].insert(number, lease: span)
+                grants[follower.node, default: NodeReadGrants(lease: span)].insert(number, lease: span)
             }
         }
         return grants
@@ -191,12 +191,12 @@ package struct NodeLeases: Hashable, Sendable {
     /// Handles a peer's message. The caller must read `now` after the message has been received.
     package mutating func received(_ message: NodeMessage, from node: NodeID, at now: Instant) -> Output {
         switch message {
-        case .heartbeat(let message): Output(messages: [(.reply(grant(message, to: node, now)), node)])
-        case .reply(let message): Output(wake: count(message, from: node, now))
+        case .heartbeat(let message): Output(messages: [(.reply(grantLeases(message, to: node, now)), node)])
+        case .reply(let message): Output(wake: renewLeases(message, from: node, now))
         }
     }
 
-    private mutating func grant(_ message: NodeHeartbeat, to leader: NodeID, _ now: Instant) -> NodeHeartbeatReply {
+    private mutating func grantLeases(_ message: NodeHeartbeat, to leader: NodeID, _ now: Instant) -> NodeHeartbeatReply {
         var granted = GroupSet()
         let until = now + settings.grantSpan(for: message.lease)
         let probe = message.answeredProbe.flatMap { $0.process == process ? $0.instant : nil }
@@ -216,13 +216,13 @@ package struct NodeLeases: Hashable, Sendable {
     }
 
     /// Renews the leases that a reply grants. Returns the groups to wake, because their follower on that node is no longer quiescent.
-    private mutating func count(_ message: NodeHeartbeatReply, from node: NodeID, _ now: Instant) -> [UInt16] {
+    private mutating func renewLeases(_ message: NodeHeartbeatReply, from node: NodeID, _ now: Instant) -> [UInt16] {
         let sentAt = message.sentAt.instant
         guard message.sentAt.process == process, sentAt <= now else { return [] }
         probes[node] = Probe(time: message.probe, arrivedAt: now)
         var wake: [UInt16] = []
         led.changeValues { number, entry in
-            // An earlier heartbeat may have named the group under another ballot.
+            // Ignore a heartbeat from before the group became quiescent, since the group may have had another ballot then.
             guard entry.since < sentAt, let index = entry.followers.firstIndex(where: { $0.node == node }) else { return }
             guard message.groups.contains(number) else { return wake.append(number) }
             entry.followers[index].echoed = max(entry.followers[index].echoed, sentAt)

@@ -54,7 +54,7 @@ package struct ReadStatus: Hashable, Sendable {
     package let leaseEnd: Instant?
     /// Whether this replica leads, and its table holds everything that is chosen.
     let isCurrentLeader: Bool
-    /// The table holds everything acknowledged before this moment.
+    /// The table includes all writes that were acknowledged before this time. Nil if no such time is known.
     let asOf: Instant?
 
     /// Whether the lease still holds, so that no other leader can have been elected by `now`. This covers only data read *before* `now`.

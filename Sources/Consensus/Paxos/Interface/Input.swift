@@ -21,9 +21,9 @@ package enum Input: Hashable, Sendable {
     case membersWanted([NodeID])
     /// The given node has reported that it has no replica of the group.
     case hasNoReplica(NodeID)
-    /// Whether this replica's disk has free space beyond its reserve.
+    /// The disk's free space has fallen below its reserve, or risen above it again.
     case freeSpaceChanged(hasFreeSpace: Bool)
-    /// The nodes that this node has streams with, in both directions.
+    /// The set of peers with a two-way stream to this node has changed.
     case streamsChanged(with: [NodeID])
     /// The stream to this node has closed, so its process may have ended.
     case streamClosed(NodeID)

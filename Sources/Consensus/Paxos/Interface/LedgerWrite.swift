@@ -5,9 +5,9 @@ package struct LedgerWrite: Hashable, Sendable {
     /// The sequence number of the last change in this write. The core numbers its changes consecutively.
     package private(set) var number: UInt64
     package private(set) var promise: Ballot?
-    /// In the order in which they are to be written. A later entry for a slot replaces an earlier one.
+    /// The log entries to write, in order. A later entry for a slot replaces an earlier one.
     package private(set) var entries: [SlottedEntry]
-    /// Every slot up to here is known to be chosen. It is written with other changes, or gets a sync of its own after a delay.
+    /// The chosen index to store. It is written along with other changes, or gets a sync of its own after a delay.
     package private(set) var chosenUpTo: Slot?
     package private(set) var membership: Membership?
     /// Configurations newly known to be chosen.
@@ -48,9 +48,9 @@ package struct LedgerWrite: Hashable, Sendable {
 /// A replica's stage in the group's bootstrap, and the first members once they are known.
 package struct Membership: Hashable, Sendable {
     package let stage: Stage
-    /// Empty while bootstrapping.
+    /// The group's first members. Empty while bootstrapping.
     package let genesis: [Configuration.Member]
-    /// Set if this directory is an older copy of a member's: the peer that remembers more than this ledger holds.
+    /// The peer that detected that this directory was rolled back to an older copy, if any.
     package let reporter: NodeID?
 
     package init(stage: Stage, genesis: [Configuration.Member], reporter: NodeID? = nil) {
@@ -90,7 +90,7 @@ package struct LedgerState: Hashable, Sendable {
     package var settings: [ChosenSettings]
     /// Every row above `chosenUpTo`, ascending; there may be gaps.
     package var entries: [SlottedEntry]
-    /// Rows up to here are compacted. 0 if none are.
+    /// The last slot that compaction has deleted from the log. 0 if none.
     package var compactedUpTo: Slot
     /// The stamp of the row at `chosenUpTo`; zero if there is none.
     package var stampAtChosen: Stamp

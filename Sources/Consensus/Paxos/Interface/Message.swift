@@ -18,7 +18,7 @@ package enum Message: Hashable, Sendable {
     case accept(Accept)
     /// Phase 2b, cumulative. The holder of a read lease also sends it to the other followers.
     case accepted(Accepted)
-    /// The leader's own phase 2b, for a follower that counts the votes itself.
+    /// The leader's own vote (phase 2b). It lets a follower count the votes itself, and learn early that a slot is chosen.
     case mark(Mark)
     /// Shows that the leader is alive, announces what is chosen, and asks for the lease.
     case heartbeat(Heartbeat)
@@ -41,8 +41,8 @@ package struct Envelope: Hashable, Sendable {
     /// The number of the newest configuration that the sender knows to be chosen. 0 before the bootstrap.
     package let configuration: UInt64
     package let message: Message
-    /// The group's time on a heartbeat, and the sender's wall clock on replies to heartbeats and on promises. The core does not read it.
-    /// Zero on other messages, and if it is not known.
+    /// A clock reading for key expiry, which Paxos itself ignores: the group's time on a heartbeat, and the sender's wall clock on a
+    /// heartbeat reply or a promise. Zero on other messages, and if unknown.
     package var clock = Stamp.zero
 
     package init(from: ReplicaIdentity, to: ReplicaIdentity, configuration: UInt64, message: Message) {
@@ -108,9 +108,9 @@ package struct Introduction: Hashable, Sendable {
     /// The highest feature level that the sender supports. A group does not add a replica that can't apply its log. A sender in the `ready`
     /// stage reports the level of all first members.
     package let supportedLevel: FeatureLevel
-    /// What the sender remembers of the receiver. Nil before the link's hellos: wire version 3 can't carry it.
+    /// The receiver's votes as the sender remembers them. Nil until the link has negotiated a wire version above 3, which lacks this field.
     package let rememberedVotes: RememberedVotes?
-    /// False only in an answer. An answer shows that its sender has received a message from the receiver.
+    /// Whether the receiver should reply. False only in a reply, which proves that its sender has heard from the receiver.
     package let wantsAnswer: Bool
 
     package init(
@@ -170,7 +170,7 @@ package struct Prepare: Hashable, Sendable {
 
 package struct Promise: Hashable, Sendable {
     package let ballot: Ballot
-    /// Every slot up to here is chosen. The candidate fetches what it lacks before it proposes.
+    /// The acceptor's chosen index. The candidate fetches what it lacks of these slots before it proposes.
     package let chosenUpTo: Slot
     /// The index of this part. A promise counts once parts 0 to `parts` - 1 have arrived.
     package let part: UInt16
@@ -202,11 +202,11 @@ package struct Accept: Hashable, Sendable {
     package let ballot: Ballot
     /// The first slot that the leader proposed under `ballot`. Cumulative acknowledgement starts there.
     package let ballotFirstSlot: Slot
-    /// Every slot up to here is chosen. This covers only what was accepted at `ballot`.
+    /// The leader's chosen index. The receiver may apply it only to entries that it has accepted at `ballot`.
     package let chosenUpTo: Slot
     /// The slot of the first entry. The others follow without a gap.
     package let first: Slot
-    /// Each accepted at `ballot`.
+    /// The proposed entries, all with the ballot `ballot`.
     package let entries: [Entry]
 
     package init(ballot: Ballot, ballotFirstSlot: Slot, chosenUpTo: Slot, first: Slot, entries: [Entry]) {
@@ -245,7 +245,7 @@ package struct Accepted: Hashable, Sendable {
 
 package struct Mark: Hashable, Sendable {
     package let ballot: Ballot
-    /// The leader's acceptance is durable up to here, and its reads wait for these slots.
+    /// The last slot that the leader has durably accepted. The leader's own reads wait for the slots up to here.
     package let upTo: Slot
     /// The followers with read leases, ascending. The receiver waits for their acknowledgements as well as for a quorum.
     package let holders: [NodeID]
@@ -284,14 +284,14 @@ package struct Heartbeat: Hashable, Sendable {
     package let lease: TimeSpan
     /// What the receiver last acknowledged. A receiver that holds less has lost state, and stops voting.
     package let lastAcknowledged: Acknowledgement
-    /// The receiver's newest probe for which the sender is sure that it still led after the probe arrived. `horizon` covers everything
-    /// acknowledged before the probe.
+    /// The receiver's newest clock reading (`HeartbeatReply.probe`) that arrived while the sender certainly still led. `horizon` covers all
+    /// writes acknowledged before that reading.
     package let answeredProbe: Instant?
-    /// Set if the leader wants to stop its own heartbeats. Its node's shared heartbeats will then identify the group by this ticket.
+    /// Offers to stop the idle group's own heartbeats. The value is the group's ID in the node's shared heartbeats, which replace them.
     package let quiescenceOffer: GroupTicket?
-    /// No full replica will fetch slots up to here. Nil in a group without witnesses.
+    /// The last slot that all full replicas have durably. Nil in a group without witnesses.
     package let storedByAll: Slot?
-    /// No replica treats a slot above this one as chosen. At least `chosenUpTo`.
+    /// The highest slot that any replica may regard as chosen. At least `chosenUpTo`.
     package let horizon: Slot
 
     package init(
@@ -328,7 +328,7 @@ package struct HeartbeatReply: Hashable, Sendable {
     package let reach: UInt8
     /// Whether the sender has accepted the heartbeat's offer of quiescence.
     package let isQuiescent: Bool
-    /// The sender will not fetch slots up to here, even after a crash. Nil in a group without witnesses.
+    /// The last slot that the sender has durably, and so will never fetch again. Nil in a group without witnesses.
     package let storedUpTo: Slot?
     /// How long the sender's ledger takes for a sync. Nil before version 5 of the wire protocol.
     package let syncTime: TimeSpan?
@@ -369,10 +369,10 @@ package struct Fetch: Hashable, Sendable {
 package struct ChosenEntries: Hashable, Sendable {
     /// The slot of the first entry. The others follow without a gap.
     package let first: Slot
-    /// Empty if the sender can't provide the requested slots.
+    /// Consecutive chosen entries. Empty if the sender can't provide the requested slots.
     package let entries: [Entry]
     package let chosenUpTo: Slot
-    /// The sender has compacted its log up to here, or claims so because a snapshot would be cheaper for both sides.
+    /// The last slot that the sender has deleted from its log. It may overstate this, if a snapshot would be cheaper for both sides.
     package let compactedUpTo: Slot
     /// Whether another message of entries follows without a further request.
     package let isFollowed: Bool

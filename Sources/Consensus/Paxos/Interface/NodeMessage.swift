@@ -32,9 +32,9 @@ package struct NodeHeartbeat: Hashable, Sendable {
     package let sentAt: ProcessTime
     package let lease: TimeSpan
     package let groups: GroupSet
-    /// The last probe that has arrived from the receiver.
+    /// The receiver's last clock reading (`NodeHeartbeatReply.probe`), echoed so that it can bound the staleness of its tables.
     package let answeredProbe: ProcessTime?
-    /// Nil unless the receiver holds a read lease in one of the groups.
+    /// Renewals of the receiver's read leases. Nil if it holds none in these groups.
     package let readGrants: NodeReadGrants?
 
     package init(sentAt: ProcessTime, lease: TimeSpan, groups: GroupSet, answeredProbe: ProcessTime?, readGrants: NodeReadGrants? = nil) {
@@ -46,7 +46,7 @@ package struct NodeHeartbeat: Hashable, Sendable {
     }
 }
 
-/// Stands in for a `ReadGrant` of each group in `groups`. The leases count from the heartbeat's `answeredProbe`.
+/// Renews a node's read leases in all `groups`, as one `ReadGrant` each would. The leases count from the heartbeat's `answeredProbe`.
 package struct NodeReadGrants: Hashable, Sendable {
     package private(set) var lease: TimeSpan
     package private(set) var groups: GroupSet

@@ -24,13 +24,13 @@ package enum Notice: Hashable, Sendable {
     /// The slots that this replica lacks are compacted, or its own table is lost.
     case awaitsSnapshot(atLeast: Slot)
     case snapshotInstalled(Slot)
-    /// The log was retaining a peer's missing slots, from `needs` on, but has grown too large to keep them.
+    /// The log has exceeded its size limit, and dropped the slots from `needs` on, which this peer still lacks.
     case logTooLarge(for: NodeID, needs: Slot)
     /// The leader throttles writes, so that this follower catches up. Nil when the throttling ends.
     case slowsWrites(for: NodeID?)
     /// The group has added this replica as a learner.
     case joined
-    /// This first member started from a different backup, or from none.
+    /// The given founding member started with other data than this one: from a different backup, or from none.
     case differsInOrigin(NodeID)
     case cannotBootstrap(BootstrapBlocker)
 }

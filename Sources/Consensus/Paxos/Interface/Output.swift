@@ -21,7 +21,7 @@ package struct SnapshotNeed: Hashable, Sendable {
     package let peer: NodeID
     /// The lowest slot that the snapshot may have.
     package let atLeast: Slot
-    /// This replica's own ledger provides the rows after the snapshot, up to here.
+    /// The last slot to replay from this replica's own ledger on top of the snapshot.
     package let replayThrough: Slot
 
     package init(peer: NodeID, atLeast: Slot, replayThrough: Slot) {

@@ -16,7 +16,7 @@ package struct Settings: Hashable, Sendable {
     package var idleAfter = TimeSpan.milliseconds(2000)
     /// A leader that has sent no entries for this long offers quiescence. Waking costs nothing, so this is short.
     package var quiescentAfter = TimeSpan.milliseconds(150)
-    /// A quiescent group exchanges heartbeats of its own at least this often. They carry the time by which keys expire.
+    /// The longest time for which a quiescent group sends no heartbeats of its own. They carry the clock by which keys expire.
     package var quiescenceMax = TimeSpan.milliseconds(60_000)
     /// The longest lease, during which the leader answers reads without asking a quorum. A restarted replica always waits until such a
     /// lease must have expired.
@@ -30,9 +30,9 @@ package struct Settings: Hashable, Sendable {
     package var electionJitter = TimeSpan.milliseconds(80)
     /// How long a candidate waits for a quorum before it retries under a higher ballot. An arriving promise or fetch extends it.
     package var candidacyTimeout = TimeSpan.milliseconds(400)
-    /// The most extra time that a candidate waits after answers to its last attempt came too late.
+    /// The limit on the extra time that a candidate waits for a distant quorum, whose answers to its last attempt came too late.
     package var roundTripMax = TimeSpan.milliseconds(2000)
-    /// A transfer of several messages fails if none arrives for this long. So one message has to cross the link in this time.
+    /// How long a transfer of several messages waits for the next one before it fails. One message must cross the link in this time.
     package var transferTimeout = TimeSpan.milliseconds(5000)
     /// How long the next part of a promise may take before the candidate asks for it again. This doubles each time.
     package var partTimeout = TimeSpan.milliseconds(1000)
@@ -52,9 +52,9 @@ package struct Settings: Hashable, Sendable {
     /// How long a new chosen index may wait to be stored along with another write. After that it gets a write of its own, so an idle node's
     /// ledger soon shows acknowledged writes as chosen.
     package var chosenPersistDelay = TimeSpan.milliseconds(100)
-    /// While acceptances are written, the chosen index in the ledger lags by fewer slots than this. A restart must choose them again.
+    /// Under steady writes, the stored chosen index lags by fewer slots than this. After a restart, those slots must be chosen again.
     package var chosenLagSlotsMax = 512
-    /// While acceptances are written, the chosen index in the ledger lags for no longer than this.
+    /// Under steady writes, the longest time for which the stored chosen index may lag.
     package var chosenLagMax = TimeSpan.milliseconds(100)
 
     /// α: slot *s* is governed by the configuration chosen at or below *s − α*. It also bounds the slots in flight. Every release
@@ -64,7 +64,7 @@ package struct Settings: Hashable, Sendable {
     package var supportedLevel = FeatureLevel.newest
     /// The most bytes of entries in one message, unless a single entry is larger.
     package var messageBytesMax = 1 << 20
-    /// A message with more bytes of entries than this may be sent by stream. It is then slow on a narrow link, but hardly ever lost.
+    /// The most bytes of entries that are sure to go by datagram. Longer messages may go by stream, which is slower but hardly loses any.
     package var shortMessageBytesMax = 1000
     /// A message with this many bytes of entries does not fit into a datagram, so it is always sent by stream.
     package var streamBytesMin = 2000
@@ -91,7 +91,7 @@ package struct Settings: Hashable, Sendable {
     package var backsOff = true
     /// The current multiplier of the timeouts with which a replica waits for its peers. It does not lengthen leases.
     var backoff: Int64 = 1
-    /// A `BackoffFactor.timeouts` factor that grows each time this replica's node does not run for longer than an election timeout.
+    /// How badly this node is starved of CPU. Normally 1, it grows each time the process stalls for longer than an election timeout.
     var starvation: Int64 = 1
 
     package init() {}
@@ -107,8 +107,8 @@ package struct Settings: Hashable, Sendable {
 
     private static let heartbeatMoments: Int64 = 4
 
-    /// How long a granter keeps its grant. It outlasts the lease for any two clocks within the drift bound: the lease is stretched for a
-    /// slow clock at the holder and a fast one at the granter.
+    /// How long a follower must honour a lease that it has granted. The lease is stretched by the worst clock drift: a slow clock at the
+    /// leader, and a fast one at the follower.
     package func grantSpan(for lease: TimeSpan) -> TimeSpan {
         TimeSpan(nanoseconds: lease.nanoseconds * (1000 + clockDriftPerMille) / (1000 - clockDriftPerMille) + 1)
     }
@@ -135,7 +135,7 @@ package struct Settings: Hashable, Sendable {
     /// node, it is the heartbeats of active groups that delay the renewal.
     var backoffExtraTime: TimeSpan { baseElectionTimeout * (backoff - 1) }
 
-    /// The delay that a starving node reports to its leaders, like that of a slow disk. It is zero on any other node.
+    /// The delay that a CPU-starved node reports to its leaders as if it were its disk's sync time. Zero on any other node.
     var starvationDelay: TimeSpan { baseElectionTimeout * (starvation - 1) }
 
     /// The size from which an entry counts as long. An event loop copies such an entry several times, and sends no heartbeat meanwhile.
@@ -159,6 +159,6 @@ package struct Settings: Hashable, Sendable {
     /// A candidate repeats its requests this often.
     var voteRetryInterval: TimeSpan { heartbeatInterval * 2 * backoff }
 
-    /// How many runs one fetch may ask for. Each run is one message.
+    /// The most messages of entries that one fetch may ask for.
     var fetchRunsMax: Int { min(max(1, flightBytesMax / messageBytesMax), 64) }
 }

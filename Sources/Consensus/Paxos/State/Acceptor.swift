@@ -8,7 +8,7 @@ struct Acceptor: Hashable, Sendable {
     private(set) var ballot = Ballot.zero
     /// The first slot that `ballot`'s leader proposed.
     private(set) var first: Slot
-    /// Every slot from `first` up to here is accepted at `ballot`, or known to be chosen.
+    /// The last slot of the gapless run from `first` on that is accepted at `ballot`, or known to be chosen.
     private(set) var upTo: Slot
     /// `accept` messages that arrived out of order, ascending by first slot. Limited to α messages and `Settings.flightBytesMax`.
     private(set) var early: [Accept] = []

@@ -26,7 +26,7 @@ struct ApplyProgress: Hashable, Sendable {
         }
     }
 
-    /// The table has reached `slot`, by applying entries or by a snapshot.
+    /// Records that the table has reached `slot`, by applying entries or by a snapshot.
     mutating func advance(to slot: Slot, at now: Instant) {
         invariant(slot >= appliedUpTo, "a table never moves back")
         appliedUpTo = slot

@@ -14,7 +14,7 @@ struct Bootstrap: Hashable, Sendable {
         case join
     }
 
-    /// A configuration's number and a chosen slot at or above that configuration's own, as reported by `sender`.
+    /// Where a new learner can join: a configuration's number, and a chosen slot whose snapshot includes it, as reported by `sender`.
     struct Admission: Hashable, Sendable {
         let configuration: UInt64
         let slot: Slot
@@ -23,7 +23,7 @@ struct Bootstrap: Hashable, Sendable {
 
     private let identity: ReplicaIdentity
     let origin: Origin
-    /// What the ledger holds, or will hold once its writes are synced.
+    /// The stage and the first members, as the ledger holds them or will once its writes are synced.
     var membership: Membership
     /// The first members' nodes, from the cluster file. Ascending.
     private var firstMembers: [NodeID]
@@ -43,7 +43,7 @@ struct Bootstrap: Hashable, Sendable {
     private var withoutReplica: [NodeID] = []
     /// The feature levels that the members have reported to this non-member.
     private var levels: [NodeID: FeatureLevel] = [:]
-    /// A first member has said that it is not a member. So the group exists already, perhaps on other nodes only.
+    /// Whether the group is known to exist already, perhaps on other nodes only, because a first member has said that it is not in it.
     private var groupExists = false
     /// A first member that has stored a different list of first members.
     private var conflictingMember: NodeID?
@@ -100,8 +100,8 @@ struct Bootstrap: Hashable, Sendable {
     }
 
     /// Adopts the nodes of a new cluster file. Returns true if that restarts the bootstrap.
-    mutating func use(firstMembers: [NodeID], otherNodes: [NodeID]) -> Bool {
-        // A ready replica has stored its first members, and counts their confirmations.
+    mutating func updateNodes(firstMembers: [NodeID], otherNodes: [NodeID]) -> Bool {
+        // Keep the first members in the `ready` stage, since they are already stored and their confirmations are being counted.
         let first = stage == .ready ? self.firstMembers : firstMembers.sorted()
         let restarts = stage == .bootstrapping && first != self.firstMembers
         if restarts {
@@ -119,7 +119,7 @@ struct Bootstrap: Hashable, Sendable {
         if stage == .ready, !isStagePending, isConfirmed { return (.bootstrapped, membership.genesis) }
         guard stage == .bootstrapping, known.map(\.node) == firstMembers, isFirstGroup else { return nil }
         guard firstLevels.common(to: known) != nil else { return nil }
-        // Directories that were made under different cluster files may be mostly witnesses.
+        // Don't bootstrap with a majority of witnesses, which directories made under different cluster files can add up to.
         return known.hasWitnessQuorum ? nil : (.ready, known)
     }
 
@@ -134,7 +134,7 @@ struct Bootstrap: Hashable, Sendable {
 
     /// Inspects a message that this non-member can't handle yet, and updates `admission`. Returns true if the group may have added it.
     mutating func recordAdmission(_ envelope: Envelope) -> Bool {
-        // A leader begins a new ballot after each configuration.
+        // Find a chosen slot that includes the sender's configuration. Each one starts a new ballot, so the slot before that will do.
         let slot: Slot? =
             switch envelope.message {
             case .heartbeat(let message) where message.ballotFirstSlot > .none: message.ballotFirstSlot.previous

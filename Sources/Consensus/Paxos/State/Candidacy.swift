@@ -1,7 +1,7 @@
 /// An attempt to become leader: a pre-vote, and then phase 1.
 struct Candidacy: Hashable, Sendable {
     enum Phase: Hashable, Sendable {
-        /// Nothing is durable yet.
+        /// Asks the voters whether they would promise, before anything is written. `granted` lists those that would.
         case preVoting(granted: [MemberID])
         /// `durable` is nil until the ballot's write is synced. Only then does the candidate send `prepare`.
         case preparing(durable: DurableClaim?)
@@ -93,7 +93,7 @@ struct Candidacy: Hashable, Sendable {
         askedAt = now
     }
 
-    /// Returns `Prepare.received` for a retry to this acceptor, and doubles its timeout. Nil if no retry is due.
+    /// If a retry to this acceptor is due, doubles its timeout and returns how many leading parts of its promise have arrived.
     mutating func retry(_ memberID: MemberID, at now: Instant) -> UInt16? {
         guard let index = promises.firstIndex(where: { $0.memberID == memberID }) else { return 0 }
         let promise = promises[index]

@@ -1,7 +1,7 @@
 /// How a replica that is behind gets chosen slots: it fetches entries from one peer at a time, or awaits a snapshot. No fetch begins while
 /// it awaits a snapshot. The methods that return a `Bool` say whether to send `nextRequest` now.
 struct CatchUp: Hashable, Sendable {
-    /// The fewest entries in a long run. A shorter run means that the fetch only repairs a lost message.
+    /// The fewest entries in an answer that show that this replica is far behind. A shorter answer only repairs a lost message.
     static let longRunEntries: Int = 8
 
     private var fetch: PendingFetch?
@@ -16,11 +16,11 @@ struct CatchUp: Hashable, Sendable {
         var timeout: RetryTimeout
         /// When the first run of the answer arrived.
         var answeredAt: Instant?
-        /// How many runs one request asks for: enough to fill the link for a round trip.
+        /// How many messages one request asks for: enough to fill the link for a round trip.
         var runs = 1
-        /// A run arrived out of order, and was dropped.
+        /// Whether a message of the answer arrived out of order, and was dropped.
         var hasGap = false
-        /// A run was dropped, because the table lags too far behind.
+        /// Whether a message of the answer was dropped, because the table lags too far behind.
         var waitsForTable = false
     }
 
@@ -47,12 +47,12 @@ struct CatchUp: Hashable, Sendable {
     mutating func need(through: Slot, from peer: NodeID, _ settings: Settings, at now: Instant) -> Bool {
         guard snapshot == nil else { return false }
         guard let current = fetch else {
-            let timeout = RetryTimeout(least: settings.fetchTimeout, most: settings.transferTimeout)
+            let timeout = RetryTimeout(minimum: settings.fetchTimeout, maximum: settings.transferTimeout)
             fetch = PendingFetch(peer: peer, through: through, sentAt: now, heardAt: now, timeout: timeout)
             return true
         }
         fetch?.through = max(through, current.through)
-        // The current peer may be down, or lack the slots. The announcing peer has them.
+        // Switch to the announcing peer, which has the slots, if the current one is silent: it may be down, or lack them.
         let waitMax = current.timeout.measured ?? settings.fetchTimeout
         guard current.peer != peer, !current.waitsForTable, now - current.heardAt >= waitMax else { return false }
         fetch?.peer = peer
@@ -76,7 +76,7 @@ struct CatchUp: Hashable, Sendable {
         return true
     }
 
-    /// Records a run that has advanced the chosen index.
+    /// Records a message of fetched entries that has advanced the chosen index. Returns whether to send the next request now.
     mutating func received(from peer: NodeID, isFollowed: Bool, chosenUpTo: Slot, _ settings: Settings, at now: Instant) -> Bool {
         guard var current = fetch.take(), chosenUpTo < current.through else { return false }
         defer { fetch = current }

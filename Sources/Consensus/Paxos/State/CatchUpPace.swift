@@ -17,14 +17,14 @@ struct CatchUpPace: Hashable, Sendable {
     }
 
     private static let interval = TimeSpan.milliseconds(2000)
-    /// In slots per second. A lower write rate does not count as load, and says little about how fast a follower can apply.
+    /// The lowest write rate that counts as load. A lower one says little about how fast a follower can apply.
     private static let rateMin = 20
     private static let shareMin = 0.25
     private static let cooldown = TimeSpan.milliseconds(60_000)
 
     private(set) var share: Double = 1
     private var appliedRate = 0
-    /// Pausing writes did not help this follower, so it causes no pauses before this time.
+    /// Until this time, writes are not paused for this follower, because pausing them did not help it.
     private var cooldownEndsAt = Instant.zero
     private var sample: Sample?
     private var overtaking: SnapshotAttempt?

@@ -6,9 +6,9 @@ struct ChosenPrefix: Hashable, Sendable {
     private(set) var upTo: Slot
     /// The newest stamp at or below `upTo`.
     private(set) var stamp: Stamp
-    /// Ascending by slot. Empty before the bootstrap.
+    /// The chosen configurations, ascending by slot. Empty before the bootstrap.
     private(set) var configurations: [ChosenConfiguration]
-    /// Ascending by slot. The last element is in force.
+    /// The chosen settings, ascending by slot. The last ones are in force.
     private(set) var settings: [ChosenSettings]
     private(set) var alpha: Int
     /// The feature level that all first members support. The ledger stores it as settings at slot 0. It applies only once it is in the log.
@@ -29,27 +29,29 @@ struct ChosenPrefix: Hashable, Sendable {
     var newest: Configuration? { configurations.last?.configuration }
 
     /// The configurations that may govern open slots.
-    var open: ArraySlice<ChosenConfiguration> { configurations.isEmpty ? [] : configurations[index(governing: upTo.next)...] }
-    var hasWitnesses: Bool { open.contains { $0.configuration.members.contains { $0.isWitness } } }
+    var activeConfigurations: ArraySlice<ChosenConfiguration> {
+        configurations.isEmpty ? [] : configurations[index(governing: upTo.next)...]
+    }
+    var hasWitnesses: Bool { activeConfigurations.contains { $0.configuration.members.contains { $0.isWitness } } }
 
     /// The members of the open configurations, ascending by node. If they list different incarnations of a node, the newer one wins.
     var activeMembers: [Configuration.Member] {
         var members = newest?.members ?? []
-        for older in open.dropLast().reversed() {
+        for older in activeConfigurations.dropLast().reversed() {
             members += older.configuration.members.filter { member in !members.contains { $0.node == member.node } }
         }
         return members.sorted { $0.node < $1.node }
     }
 
-    func isMember(_ memberID: MemberID) -> Bool { open.contains { $0.configuration.names(memberID) } }
-    func isVoter(_ memberID: MemberID) -> Bool { open.contains { $0.configuration.isVoter(memberID) } }
+    func isMember(_ memberID: MemberID) -> Bool { activeConfigurations.contains { $0.configuration.names(memberID) } }
+    func isVoter(_ memberID: MemberID) -> Bool { activeConfigurations.contains { $0.configuration.isVoter(memberID) } }
 
     /// Whether these members are a quorum of every configuration that governs open slots.
     func isQuorum(_ memberIDs: [MemberID]) -> Bool {
-        open.allSatisfy { open in memberIDs.count { open.configuration.isVoter($0) } >= open.configuration.quorum }
+        activeConfigurations.allSatisfy { open in memberIDs.count { open.configuration.isVoter($0) } >= open.configuration.quorum }
     }
 
-    /// Slot *s* is governed by the configuration chosen at or below *s − α*. The first configuration governs from slot 1.
+    /// The configuration whose quorum decides `slot`: the last one chosen at least α slots earlier, or else the group's first.
     func governing(_ slot: Slot) -> Configuration { configurations[index(governing: slot)].configuration }
 
     /// The last slot of the configuration that governs `slot`. Nil if no successor is known.

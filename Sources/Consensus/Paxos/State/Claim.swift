@@ -4,12 +4,12 @@ enum ImmediateMessage {
     case preVote(PreVote)
     case preVoteReply(PreVoteReply)
     case rejection(Rejection)
-    /// The ballot was made durable in phase 1. The leader's own vote counts separately, once its own write is durable.
+    /// Needs no sync, since the ballot was synced in phase 1. The leader's own vote counts separately, once its write is durable.
     case accept(Accept)
     case heartbeat(Heartbeat)
     /// Reports only what is durable already. The lease that it grants is not stored: a restarted replica waits until it must have expired.
     case heartbeatReply(HeartbeatReply)
-    /// A read lease is not stored either.
+    /// Needs no sync, since read leases are not stored.
     case readGrant(ReadGrant)
     case fetch(Fetch)
     case chosenEntries(ChosenEntries)
@@ -32,7 +32,7 @@ enum ImmediateMessage {
     }
 }
 
-/// A statement that is true only once a write is durable.
+/// Something that a replica may rely on, or tell its peers, only once a ledger write is synced.
 enum Claim: Hashable, Sendable {
     /// This replica is a candidate under this ballot, and never uses the ballot again.
     case prepare(Ballot)
@@ -41,12 +41,12 @@ enum Claim: Hashable, Sendable {
     /// This replica has accepted everything up to here.
     case accept(Acknowledgement)
     /// This replica has stored these fetched entries as chosen.
-    case store(from: Slot, upTo: Slot)
+    case storeFetchedEntries(from: Slot, upTo: Slot)
     /// The ledger holds the rows of every slot up to here. They were known to be chosen when a new ballot began.
-    case choose(upTo: Slot)
+    case storeChosenRows(upTo: Slot)
     case enter(Stage)
     /// This replica has stored a peer's boot, and may address messages to it.
-    case remember(ReplicaIdentity)
+    case storePeerBoot(ReplicaIdentity)
 
     func covers(_ message: Message) -> Bool {
         switch (message, self) {

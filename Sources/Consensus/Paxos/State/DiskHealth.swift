@@ -5,7 +5,7 @@ struct DiskHealth: Hashable, Sendable {
     /// A burst of slow syncs that ends within this time has no effect.
     private static let burstMax: TimeSpan = .milliseconds(2000)
     private static let recoveryTimes: ClosedRange<TimeSpan> = TimeSpan.milliseconds(5000)...TimeSpan.milliseconds(320_000)
-    /// A disk that is slow again within this time needs twice as long to recover.
+    /// If a disk turns slow again within this time, it must be fast for twice as long to count as recovered.
     private static let relapseTime: TimeSpan = .milliseconds(600_000)
     private static let probeIntervals: ClosedRange<TimeSpan> = TimeSpan.milliseconds(500)...TimeSpan.milliseconds(10_000)
 

@@ -14,12 +14,12 @@ struct Durability: Hashable, Sendable {
     private var lastSynced: UInt64 = 0
     /// When the oldest unsynced write was issued, or when the last receipt came if that is later. Nil while all writes are synced.
     private(set) var unsyncedSince: Instant?
-    /// Ascending by write.
+    /// The claims that wait for a sync, ascending by write number.
     private var pending: [PendingClaim] = []
     /// The newest promise that was sent, and the newest durable acceptance. They are kept for retransmission.
     var lastPromise: DurableClaim?
     var lastAcceptance: DurableClaim?
-    /// Chosen slots up to here are durable in this ledger.
+    /// The last slot up to which chosen entries are durable in this ledger.
     private var durableUpTo: Slot
     /// The first slot of fetched entries whose write is not synced.
     private var unsyncedFetch: Slot?
@@ -48,7 +48,7 @@ struct Durability: Hashable, Sendable {
     var isStagePending: Bool { pending.contains { if case .enter = $0.claim { true } else { false } } }
     var acknowledgement: Acknowledgement { if case .accept(let message)? = lastAcceptance?.claim { message } else { .none } }
 
-    /// Every chosen slot up to here has its row synced.
+    /// The last slot up to which all chosen entries are synced, including fetched ones.
     var syncedUpTo: Slot { unsyncedFetch.map { min(durableUpTo, $0.previous) } ?? durableUpTo }
 
     func isAcceptancePending(at ballot: Ballot) -> Bool {
@@ -69,7 +69,7 @@ struct Durability: Hashable, Sendable {
 
     /// Holds the claim until all writes issued so far are synced.
     mutating func hold(_ claim: Claim) {
-        if case .store(let first, _) = claim { unsyncedFetch = unsyncedFetch ?? first }
+        if case .storeFetchedEntries(let first, _) = claim { unsyncedFetch = unsyncedFetch ?? first }
         pending.append(PendingClaim(write: lastWrite, claim: claim))
     }
 
@@ -89,11 +89,11 @@ struct Durability: Hashable, Sendable {
     mutating func advance(by durable: DurableClaim, acceptingAt ballot: Ballot) {
         switch durable.claim {
         case .accept(let message) where message.ballot == ballot: durableUpTo = max(durableUpTo, message.upTo)
-        case .choose(let upTo): durableUpTo = max(durableUpTo, upTo)
-        case .store(_, let upTo):
+        case .storeChosenRows(let upTo): durableUpTo = max(durableUpTo, upTo)
+        case .storeFetchedEntries(_, let upTo):
             durableUpTo = max(durableUpTo, upTo)
-            unsyncedFetch = pending.lazy.compactMap { if case .store(let first, _) = $0.claim { first } else { nil } }.first
-        case .accept, .prepare, .promise, .enter, .remember: break
+            unsyncedFetch = pending.lazy.compactMap { if case .storeFetchedEntries(let first, _) = $0.claim { first } else { nil } }.first
+        case .accept, .prepare, .promise, .enter, .storePeerBoot: break
         }
     }
 
@@ -101,7 +101,7 @@ struct Durability: Hashable, Sendable {
     /// the chosen index, some rows may not be synced yet, and the earlier ballot's claims no longer count. So new claims replace them.
     mutating func beginBallot(accepted: Acknowledgement, chosenUpTo: Slot) {
         guard lastSynced < lastWrite else { return durableUpTo = accepted.upTo }
-        if durableUpTo < chosenUpTo { hold(.choose(upTo: chosenUpTo)) }
+        if durableUpTo < chosenUpTo { hold(.storeChosenRows(upTo: chosenUpTo)) }
         if accepted.upTo > chosenUpTo { hold(.accept(accepted)) }
         durableUpTo = min(durableUpTo, chosenUpTo)
     }
@@ -110,7 +110,7 @@ struct Durability: Hashable, Sendable {
     mutating func chosenIndexSynced(upTo slot: Slot) { chosenSynced = slot }
     mutating func postponeChosenIndex(at now: Instant) { chosenLagsSince = now }
 
-    /// The ledger has recorded a snapshot up to `end` in a transaction of its own.
+    /// Records that the ledger has stored a snapshot up to `end`, in a transaction of its own.
     mutating func snapshotInstalled(upTo end: Slot, chosenUpTo: Slot) {
         chosenWritten = max(chosenWritten, end)
         if chosenWritten >= chosenUpTo { chosenLagsSince = nil }

@@ -1,7 +1,7 @@
 /// The votes that a follower counts itself under one ballot, so that it need not wait for the leader's chosen index
 /// (docs/internals/distance.md, "Early learning").
 struct EarlyLearner: Hashable, Sendable {
-    /// The leader's highest mark.
+    /// The leader's own vote with the highest slot. Only slots up to it may be learned early.
     private(set) var mark: Mark?
     /// The acknowledgements of other followers, ascending by node.
     private var votes: [Vote] = []

@@ -21,7 +21,7 @@ struct ElectionTimer: Hashable, Sendable {
     /// Whether the next candidacy skips the jitter. That is so for the preferred leader's first candidacy after a start.
     private var skipsJitter: Bool
     private var hasYielded = false
-    /// A pre-vote that came shortly before this replica could grant it.
+    /// A pre-vote that arrived shortly before this replica could grant it. It is answered again as soon as it can be granted.
     var earlyPreVote: PreVote?
 
     private struct TimedOutCandidacy: Hashable, Sendable {
@@ -72,7 +72,7 @@ struct ElectionTimer: Hashable, Sendable {
 
     func nextBallot(above promised: Ballot, of node: NodeID) -> Ballot { Ballot(round: max(promised.round, highestRound) + 1, node: node) }
 
-    /// Restarts the timeout. Without further arguments, no leader is known from now on.
+    /// Restarts the election timeout, and sets the known leader: by default, none.
     mutating func reset(at now: Instant, leader: NodeID? = nil, ballot: Ballot = .zero) {
         if leader == nil || ballot != leaderBallot { closedAt = nil }
         skipsJitter = false
@@ -90,7 +90,7 @@ struct ElectionTimer: Hashable, Sendable {
     mutating func backOff(until end: Instant) { backsOffUntil = end }
 
     mutating func noteTimeout(of candidacy: Candidacy) {
-        // Several pre-votes may time out while a promise is on its way.
+        // Keep a timed-out phase 1 on record: several later pre-votes may time out while its promises are still in flight.
         if candidacy.isPreVoting, timedOut?.wasPreVoting == false { return }
         timedOut = TimedOutCandidacy(ballot: candidacy.ballot, wasPreVoting: candidacy.isPreVoting, waitingSince: candidacy.progressAt)
     }

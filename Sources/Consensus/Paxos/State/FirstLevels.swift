@@ -1,18 +1,18 @@
 /// The feature levels that the first members have reported to a bootstrapping replica
 /// (docs/internals/feature-levels.md, "The first level").
 struct FirstLevels: Hashable, Sendable {
-    /// Holds at most one incarnation for each node.
+    /// Each member's reported level. At most one incarnation of each node is kept.
     private var levels: [MemberID: FeatureLevel]
 
     init(own memberID: MemberID, supporting level: FeatureLevel) { levels = [memberID: level] }
 
     var nodes: [NodeID] { levels.keys.map(\.node).sorted() }
 
-    /// A replica in the `ready` stage reports the level of all first members, since they may not all reach each other.
+    /// Records the level in an introduction. A `ready` sender reports it for all first members, since they may not all reach each other.
     mutating func learn(from message: Introduction, of sender: ReplicaIdentity) {
-        // Every link starts with wire version 3, which carries no level.
+        // Ignore a message in wire version 3, with which every link starts, since it carries no level.
         guard message.rememberedVotes != nil else { return }
-        // A replica that became ready under an earlier release may have stored less.
+        // Count at least the oldest supported level. A replica that became ready under an earlier release may report a lower one.
         let level = max(message.supportedLevel, .floor)
         for memberID in message.stage == .ready ? message.members.map(\.memberID) : [sender.memberID]
         where levels[memberID] ?? .floor <= level {

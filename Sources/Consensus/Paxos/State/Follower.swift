@@ -1,11 +1,11 @@
 /// What a leader knows of one follower, from its heartbeat replies.
 struct Follower: Hashable, Sendable {
-    /// A later incarnation of the same node has acknowledged nothing, so it gets a `Follower` of its own.
+    /// The follower's node and incarnation. A later incarnation has acknowledged nothing, so it gets a `Follower` of its own.
     let memberID: MemberID
     var window: SendWindow
     var holder = LeaseHolder()
     var pace = CatchUpPace()
-    /// The follower gets a mark for this slot once the leader's own write is synced.
+    /// The slot that the follower may learn early. The leader sends it a `Mark` once its own write of that slot is synced.
     var awaitedMark: Slot?
     /// Whether the follower has accepted the current offer of quiescence.
     var isQuiescent = false
@@ -24,7 +24,7 @@ struct Follower: Hashable, Sendable {
     private(set) var supportedLevel = FeatureLevel.floor
     /// The last `HeartbeatReply.reach`. 0 if the follower never reported one.
     private(set) var reach = 0
-    /// Since when the follower has reached more voters than the leader.
+    /// Since when the follower has been connected to more voters than the leader.
     private(set) var reachesMoreSince: Instant?
     /// Since when the follower's table has kept up with the leader's.
     private(set) var currentSince: Instant?
@@ -35,11 +35,11 @@ struct Follower: Hashable, Sendable {
     /// What the leader had applied at `markedAt`.
     private var mark = Slot.none
     private var markedAt = Instant.zero
-    /// The follower's newest probe. It was read from the clock of `probeBoot`.
+    /// The follower's newest clock reading (`HeartbeatReply.probe`), taken in the process `probeBoot`.
     private var probe: Instant?
     private var probeBoot = Boot.unknown
-    /// A probe that waits for a quorum to confirm leadership after its arrival at `waitingSince`. Newer probes do not replace it, or else
-    /// a leader without a lease would never answer one.
+    /// A clock reading that can be echoed once a quorum confirms this leader after `waitingSince`. Newer readings do not replace it, or a
+    /// leader without a lease would never echo one.
     private var waitingProbe: Instant?
     private var waitingSince = Instant.zero
 
@@ -90,7 +90,7 @@ struct Follower: Hashable, Sendable {
         storedUpTo = reply.storedUpTo ?? .none
         hasFreeSpace = reply.hasFreeSpace
         supportedLevel = reply.supportedLevel
-        // Version 3 of the wire protocol does not carry the reach. The last known one stays valid.
+        // Keep the last known count if the reply has none, as in version 3 of the wire protocol.
         if reply.reach > 0 { reach = Int(reply.reach) }
         syncTime = reply.syncTime ?? syncTime
         // A reboot of the follower's machine resets its clock, so probes of two boots are not comparable.
@@ -131,7 +131,7 @@ struct Follower: Hashable, Sendable {
         appliedUpTo > leaderApplied && aheadSince.map { now - $0 >= span } ?? false
     }
 
-    /// The probe that the next heartbeat may answer: the newest under a lease, else one that arrived before `confirmedAt`.
+    /// Returns the follower's clock reading for the next heartbeat to echo: the newest under a lease, else one from before `confirmedAt`.
     mutating func answerProbe(of boot: Boot?, confirmedAt: Instant?, holdsLease: Bool) -> Instant? {
         let isConfirmed = confirmedAt.map { $0 >= waitingSince } ?? false
         defer { if isConfirmed { waitingProbe = nil } }

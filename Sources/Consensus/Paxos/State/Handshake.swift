@@ -16,7 +16,7 @@ struct Handshake: Hashable, Sendable {
         self.timesOutAt = timesOutAt
     }
 
-    /// False for a boot without a random number, with which the explorer leaves the handshake out.
+    /// Whether the handshake runs. The state explorer turns it off by using boots without a random number.
     var isRequired: Bool { boot.hasNumber }
 
     /// Whether every peer has said what it remembers of this replica, or the wait has timed out.

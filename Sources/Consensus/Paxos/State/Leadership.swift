@@ -12,7 +12,7 @@ struct Leadership: Hashable, Sendable {
     private var lastStamp: Stamp
     /// Whether the table has applied `ownEntry`. From then on the leader may answer reads.
     private(set) var isReady = false
-    /// A follower may treat the slots up to here as chosen before this leader does.
+    /// The last slot that a follower was allowed to learn early, and so may regard as chosen before this leader does.
     private(set) var markedUpTo: Slot = .none
     var followers: [Follower]
     var leaseSpans = LeaseSpans()
@@ -54,8 +54,8 @@ struct Leadership: Hashable, Sendable {
     var acknowledgedByHolders: Slot { followers.reduce(last) { $1.holder.holdsLease ? min($0, $1.acknowledged) : $0 } }
     var owesMarks: Bool { followers.contains { $0.awaitedMark != nil } }
 
-    /// What a successor has to know if this leader gives up its lease now.
-    var release: Handover { Handover(ballot: ballot, holders: holders) }
+    /// The message for a successor, if this leader gives up its lease now.
+    var handoverMessage: Handover { Handover(ballot: ballot, holders: holders) }
 
     /// Whether the leader is ready and not handing over. Only then does it change members or settings.
     var isStable: Bool { isReady && handover == nil }
@@ -93,7 +93,7 @@ struct Leadership: Hashable, Sendable {
         if followers[index].awaitedMark == slot { followers[index].awaitedMark = nil }
     }
 
-    mutating func applied(upTo slot: Slot) { if let ownEntry, slot >= ownEntry { isReady = true } }
+    mutating func recordApplied(upTo slot: Slot) { if let ownEntry, slot >= ownEntry { isReady = true } }
     mutating func heartbeatSent(at now: Instant, next: Instant) {
         lastHeartbeat = now
         nextHeartbeat = next
@@ -102,7 +102,7 @@ struct Leadership: Hashable, Sendable {
     mutating func scheduleHeartbeatEarlier(to moment: Instant) { nextHeartbeat = min(nextHeartbeat, moment) }
 
     /// Decides whether writes pause until the next heartbeat. Writes are not slowed for a follower with a slow or full disk.
-    mutating func pace(at now: Instant, _ settings: Settings) -> Notice? {
+    mutating func updateWritePauses(at now: Instant, _ settings: Settings) -> Notice? {
         let intact = followers.lazy.filter {
             !$0.hasGoneSilent(at: now, settings) && $0.hasFreeSpace && $0.syncTime ?? .zero < DiskHealth.slowSync
         }

@@ -5,7 +5,7 @@ struct LeaseGrant: Hashable, Sendable {
     private var ballot = Ballot.zero
     private var until: Instant
 
-    /// - Parameter aloneSince: the time after which no earlier process can have granted a lease. A directory's first process has no
+    /// - Parameter earlierProcessesEndedBy: no earlier process can have granted a lease after this. A directory's first has no predecessor.
     ///   predecessor.
     init(boot: Boot, earlierProcessesEndedBy: Instant, settings: Settings) {
         guardedUntil = boot.count > 1 ? earlierProcessesEndedBy + settings.grantSpan(for: settings.lease) : earlierProcessesEndedBy
@@ -13,7 +13,7 @@ struct LeaseGrant: Hashable, Sendable {
     }
 
     mutating func extend(for ballot: Ballot, until end: Instant) {
-        // A quorum elected the later ballot, so the earlier lease was over.
+        // A new ballot replaces the earlier grant: a quorum has elected it, so the earlier lease must be over.
         until = ballot == self.ballot ? max(until, end) : end
         self.ballot = ballot
     }
@@ -27,7 +27,7 @@ struct LeaseGrant: Hashable, Sendable {
 
 /// A follower's read lease under the ballot that it has promised (docs/internals/distance.md, "Read leases").
 struct HeldLease: Hashable, Sendable {
-    /// The probe of the first grant. Any message that echoes a later probe was sent under this ballot.
+    /// This follower's clock reading in the first grant. Any message that echoes a later reading was sent under the same ballot.
     let since: Instant
     var endsAt: Instant
 }
@@ -35,7 +35,7 @@ struct HeldLease: Hashable, Sendable {
 /// Tracks how fresh this replica's table is. The replica sends the leader a probe, which is a reading of its own clock. A leader that is
 /// sure that it still led after the probe arrived answers with its chosen index.
 struct Freshness: Hashable, Sendable {
-    /// The table holds everything acknowledged before this moment.
+    /// The table includes all writes that were acknowledged before this time.
     private(set) var asOf: Instant?
     /// Answers to probes whose slots are not applied yet, ascending.
     private var pending: [Answer] = []
@@ -52,13 +52,13 @@ struct Freshness: Hashable, Sendable {
 
     mutating func note(probe: Instant, needs slot: Slot, appliedUpTo: Slot) {
         if let notBefore, probe < notBefore { return }
-        // The horizon of an earlier leader may never be chosen, and must not hold up this answer.
+        // Drop older answers that need a higher slot. They come from an earlier leader, and that slot may never be chosen.
         while let last = pending.last, last.needs > slot, last.probe <= probe { pending.removeLast() }
         if pending.count < Self.pendingMax { pending.append(Answer(probe: probe, needs: slot)) }
-        applied(upTo: appliedUpTo)
+        recordApplied(upTo: appliedUpTo)
     }
 
-    mutating func applied(upTo slot: Slot) {
+    mutating func recordApplied(upTo slot: Slot) {
         while let answer = pending.first, answer.needs <= slot {
             asOf = max(asOf ?? answer.probe, answer.probe)
             pending.removeFirst()

@@ -4,14 +4,14 @@ struct LeaseHolder: Hashable, Sendable {
     enum Verdict {
         case grant
         case refuse
-        /// The follower first has to acknowledge a new entry in time.
+        /// No lease yet: the follower first has to acknowledge a trial entry in time.
         case needsTrial
     }
 
     /// When the read lease ends. Until then, no slot becomes visible without the follower's acknowledgement. Nil if the leader does not
     /// wait for it.
     private(set) var endsAt: Instant?
-    /// Slots up to here may have become visible without the follower's acknowledgement.
+    /// The last slot that may have become visible without this follower. It must have that slot before it may use the lease.
     private(set) var admittedAfter: Slot = .none
     /// A proposed slot by which the leader measures whether the follower is late.
     private var sample: Sample?

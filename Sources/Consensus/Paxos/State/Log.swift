@@ -38,8 +38,8 @@ struct Log: Hashable, Sendable {
         invariant(slot >= start, "a dropped entry is not stored again")
         while last < slot { slots.append(nil) }
         let index = start.distance(to: slot)
-        count(slots[index], times: -1)
-        count(entry, times: 1)
+        adjustByteCounts(slots[index], times: -1)
+        adjustByteCounts(entry, times: 1)
         slots[index] = entry
         if !changes.isEmpty { changes.removeAll { $0 == slot } }
         switch entry.content {
@@ -49,7 +49,7 @@ struct Log: Hashable, Sendable {
     }
 
     mutating func dropFirst() {
-        count(slots.removeFirst(), times: -1)
+        adjustByteCounts(slots.removeFirst(), times: -1)
         if changes.first == start { changes.removeFirst() }
         start = start.next
     }
@@ -73,7 +73,7 @@ struct Log: Hashable, Sendable {
         return entries
     }
 
-    private mutating func count(_ entry: Entry?, times factor: Int) {
+    private mutating func adjustByteCounts(_ entry: Entry?, times factor: Int) {
         let bytes = entry?.byteCount ?? 0
         byteCount += factor * bytes
         if bytes >= Settings.longEntryBytes { longByteCount += factor * bytes }

@@ -23,7 +23,7 @@ struct Peers: Hashable, Sendable {
     }
 
     private let ownNode: NodeID
-    /// Ascending by node.
+    /// All peers, ascending by node.
     private(set) var all: [Peer] = []
     /// The latest newcomer of each node, ascending by node.
     private var newcomers: [Newcomer] = []
@@ -121,7 +121,8 @@ struct Peers: Hashable, Sendable {
 
     mutating func markAnswered(_ node: NodeID) { if let index = index(of: node), !all[index].hasAnswered { all[index].hasAnswered = true } }
 
-    /// Returns what to store with the promise. Nil for a replaced incarnation, for a boot without a random number, and if a higher ballot is known.
+    /// Records a promise to this member, and returns the record to store with it. Nil for a replaced incarnation, for a boot without a
+    /// random number, and if a higher ballot is known.
     mutating func note(promised ballot: Ballot, of memberID: MemberID) -> PeerMemory? {
         guard let index = index(of: memberID), ballot > all[index].promised else { return nil }
         all[index].promised = ballot

@@ -3,7 +3,7 @@ import DecreeInvariants
 /// What a new leader proposes first: the values that phase 1 reported (Paxos Made Simple, §3), no-operations in the gaps between them, and
 /// an entry of its own.
 struct Recovery {
-    /// From the first open slot on, without a gap. Never empty.
+    /// The entries to propose, from the first unchosen slot on, without a gap. Never empty.
     private(set) var entries: [SlottedEntry] = []
     /// The slot of the leader's own entry. Nil if the reported values fill the window of α slots. Then this ballot recovers that window,
     /// and a later ballot the rest.
@@ -17,7 +17,7 @@ struct Recovery {
         self.ballot = ballot
         stamp = chosen.stamp
         next = chosen.upTo.next
-        // The configuration that governs a slot is known only up to here.
+        // Recover at most α slots, since the configuration that governs later ones is not known yet.
         let window = chosen.upTo.advanced(by: chosen.alpha)
         let recovered = Self.highestAccepted(in: reported.flatMap { $0 } + log.rows(from: next), above: chosen.upTo)
         for row in recovered where row.slot <= window {

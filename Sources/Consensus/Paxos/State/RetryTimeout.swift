@@ -1,29 +1,29 @@
 /// How long to wait for an answer before a retry. It adapts to the link. A slow link is not a lossy one, and a message that is resent
 /// too early delays those that are already in flight.
 struct RetryTimeout: Hashable, Sendable {
-    private let least: TimeSpan
-    private let most: TimeSpan
+    private let minimum: TimeSpan
+    private let maximum: TimeSpan
     private(set) var span: TimeSpan
     private var isRepeated = false
     /// The timeout derived from the last measured answer, without later back-off. Nil before the first answer.
     private(set) var measured: TimeSpan?
 
-    init(least: TimeSpan, most: TimeSpan) {
-        self.least = least
-        self.most = most
-        span = least
+    init(minimum: TimeSpan, maximum: TimeSpan) {
+        self.minimum = minimum
+        self.maximum = maximum
+        span = minimum
     }
 
     /// Notes that no answer came in time, and that the request is sent again.
     mutating func expired(_ step: TimeSpan) {
-        span = min(max(span, step) * 2, most)
+        span = min(max(span, step) * 2, maximum)
         isRepeated = true
     }
 
-    /// Measures the answer only if the request was sent once. An answer to a retry is ambiguous (Karn and Partridge, 1987).
+    /// Adapts the timeout to an answer's round trip, unless the request was resent, which makes it ambiguous (Karn and Partridge, 1987).
     mutating func answered(after time: TimeSpan) {
         if !isRepeated {
-            span = min(max(time * 4, least), most)
+            span = min(max(time * 4, minimum), maximum)
             measured = span
         }
         isRepeated = false

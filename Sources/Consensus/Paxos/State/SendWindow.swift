@@ -8,14 +8,14 @@ struct SendWindow: Hashable, Sendable {
     /// The limit on `flightBytes`. A retransmission lowers it, and each acknowledgement doubles it.
     private var flightBytesMax: Int
     private(set) var sentAt: Instant
-    /// The retransmission timer counts from here: from a message sent with nothing in flight, or from the last acknowledgement.
+    /// When the retransmission timer started: at the last acknowledgement, or when a message was sent with nothing else in flight.
     private var oldestAt: Instant
     private var timeout: RetryTimeout
     /// The highest slot ever sent.
     private var sentUpTo: Slot
     /// The slot whose round trip is being measured. It was sent only once, since an answer to a retransmitted slot is ambiguous.
     private var timed: SlotTime?
-    /// `acknowledged` as of the last heartbeat reply that could have seen all entries sent. The same slot twice means loss.
+    /// The value of `acknowledged` at the last reply to a heartbeat sent after all entries. The same value twice in a row means a loss.
     private var seenAcknowledged: Slot?
     /// The last slot after which the follower reported a gap, and when the leader filled it.
     private var filledGap: SlotTime?
@@ -33,7 +33,7 @@ struct SendWindow: Hashable, Sendable {
         sentAt = now
         oldestAt = now
         flightBytesMax = settings.flightBytesMax
-        timeout = RetryTimeout(least: .zero, most: settings.transferTimeout)
+        timeout = RetryTimeout(minimum: .zero, maximum: settings.transferTimeout)
     }
 
     /// Prepares the window for sending. `start` is the first slot that the leader can send from memory.

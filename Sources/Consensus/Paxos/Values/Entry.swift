@@ -14,7 +14,7 @@ package struct Entry: Hashable, Sendable {
         case command([UInt8])
         /// A change of members. It takes effect α slots after this one.
         indirect case configuration(Configuration)
-        /// In force from this slot on.
+        /// A change of the replicated settings, in force from this slot on.
         indirect case settings(ReplicatedSettings)
     }
 
@@ -24,7 +24,7 @@ package struct Entry: Hashable, Sendable {
         self.content = content
     }
 
-    /// The size that the entry counts as in limits on memory, message size and flow control.
+    /// The entry's nominal size, for limits on memory, message size and flow control.
     package var byteCount: Int {
         switch content {
         case .noOperation: 32

@@ -56,7 +56,7 @@ package struct Ballot: Hashable, Comparable, Sendable, CustomStringConvertible {
         self.node = node
     }
 
-    /// Below every ballot that any replica uses.
+    /// A ballot that is lower than any that a replica uses.
     package static let zero = Ballot(round: 0, node: NodeID(rawValue: 0))
 
     package static func < (left: Ballot, right: Ballot) -> Bool {

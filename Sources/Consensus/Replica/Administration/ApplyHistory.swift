@@ -10,7 +10,7 @@ struct ApplyHistory {
 
     private static let interval = TimeSpan.milliseconds(1000)
 
-    /// Ascending. The gaps grow with the age, so that a year takes about 150 samples.
+    /// The samples, oldest first. Older ones are thinned out, so that a year takes about 150.
     private var samples: [Sample] = []
 
     mutating func record(appliedUpTo slot: Slot, at now: Instant) {
@@ -22,7 +22,7 @@ struct ApplyHistory {
         }
     }
 
-    /// For how long, at least, this replica has had a slot beyond `slot`. Zero if it has none, however long the shard has been idle.
+    /// A lower bound on how long ago this replica applied a slot beyond `slot`. Zero if it has not, however long the shard has been idle.
     func timeAhead(of slot: Slot, at now: Instant) -> TimeSpan {
         samples.first { $0.slot > slot }.map { now - $0.takenAt } ?? .zero
     }

@@ -61,7 +61,6 @@ package struct ShardReport: Hashable, Sendable {
     package let tableStaleness: TimeSpan?
     /// The log has deleted its rows up to here, or soon will.
     package let logCompactedUpTo: Slot
-    /// Whether this replica's own disk has free space.
     package let hasFreeDiskSpace: Bool
     /// How long a sync of the ledger takes. Nil unless the disk counts as slow.
     package let syncDurationIfDiskIsSlow: TimeSpan?

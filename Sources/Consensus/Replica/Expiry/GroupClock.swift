@@ -45,7 +45,6 @@ package struct GroupClock {
         func unixMilliseconds(at now: Instant) -> UInt64 { UInt64(max(0, now.nanoseconds + nanoseconds) / 1_000_000) }
     }
 
-    /// The difference between this clock and the node's monotonic clock. Nil until this replica has learned the time.
     var offsetFromMonotonic: OffsetFromMonotonic? { nanosecondsAheadOfMonotonic.map(OffsetFromMonotonic.init) }
     var isTimeKnown: Bool { nanosecondsAheadOfMonotonic != nil }
 
@@ -160,7 +159,7 @@ package struct GroupClock {
         return .clocksDisagree
     }
 
-    /// Forgets the time and all wall clock readings, and keeps only `clockResetOffset`. They are stored relative to the monotonic clock,
+    /// Forgets the time and all wall clock readings, and keeps only `totalClockSetback`. They are stored relative to the monotonic clock,
     /// which stood still while the machine was paused.
     package mutating func resetAfterMachinePause() {
         let kept = totalClockSetback

@@ -24,7 +24,7 @@ extension ShardLimits {
     /// Whether a command of this size can be sent and replicated. An entry that no message can carry would stop its shard.
     package func allowsCommand(encodedByteCount: Int) -> Bool { encodedByteCount <= encodedCommandBytesMax }
 
-    /// Whether a long transaction's outcome may go through the log. Within a datacenter, that costs less than computing it again.
+    /// Whether a long transaction's outcome is small enough to replicate. With nearby replicas, that costs less than computing it again.
     func allowsLoggedOutcome(byteCount: Int, areReplicasNearby: Bool) -> Bool {
         byteCount <= loggedOutcomeBytesMax * (areReplicasNearby ? 32 : 1)
     }

@@ -25,7 +25,6 @@ final class ReplicaLog {
     private(set) var compactedUpTo: Slot
     /// The chosen index that a restart would find in the ledger.
     private(set) var durableChosenIndex: Slot
-    /// Whether this replica's own disk has free space.
     private(set) var hasFreeDiskSpace: Bool = true
     private(set) var catchUpCost = CatchUpCostModel()
 

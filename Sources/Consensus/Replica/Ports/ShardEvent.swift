@@ -15,6 +15,6 @@ package enum ShardEvent {
     case replaced
     /// The table is damaged. The node has to close the replica and open it again, which checks or rebuilds the table.
     case fileDamaged(reason: String)
-    /// The batch after this slot does not fit on the disk, and smaller ones might. The node may close the replica and open it again.
+    /// The table's next batch, after this slot, does not fit on the disk. The node may reopen the replica to apply smaller batches.
     case batchOutgrewDisk(after: Slot)
 }

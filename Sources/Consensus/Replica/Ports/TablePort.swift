@@ -30,7 +30,7 @@ package protocol TablePort: InlineTable {
     ///
     /// Each key is reported only once, unless `includingReported` is set. A new leader sets it, since the previous leader may not have
     /// deleted the reported keys. The search finds enough keys to keep up with recent writes of TTLs (`KeyRemovalCost`). Unless
-    /// `onlyToKeepUp` is set, it adds as many as one log entry can remove.
+    /// `onlyToOffsetTTLWrites` is set, it adds as many as one log entry can remove.
     func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToOffsetTTLWrites onlyDebt: Bool)
     /// Sets whether `entriesApplied` events list the keys that the commands have changed.
     func setKeyChangeReporting(_ isWanted: Bool)

@@ -19,6 +19,5 @@ extension TimingPort {
 /// A machine's monotonic clock (`now`) and wall clock (`wallClockStamp`).
 package protocol Clocks: AnyObject {
     var now: Instant { get }
-    /// The wall clock.
     var wallClockStamp: Stamp { get }
 }

@@ -59,8 +59,8 @@ package final class BudgetedRows {
             case .longTransaction(let long): long.quickResult(on: self, logTail.stateMachine)
             }
         if let firstError, !(firstError is NeedsOwnThreadError || firstError is KeysLockedError) { throw firstError }
-        // Drop the result of a procedure that was interrupted, as by a limit. A wrong forecast of the unapplied writes may have caused
-        // that, and nothing would notice: its reply is logged without a check of the rows that it has read.
+        // Drop the result of a procedure that hit a limit. A wrong forecast of the unapplied writes may have caused that, and nothing would
+        // notice, since an error reply is logged without a check of the rows that were read.
         return firstError == nil && result?.wasInterrupted == false ? result : nil
     }
 

@@ -5,7 +5,7 @@ import DecreeShardState
 /// The keys whose writers have to wait while a slow script runs. A first run claims only the keys that the script has declared. Each
 /// failed run widens the claim, so that a script ends after at most four runs.
 struct ScriptClaim {
-    /// After this many widenings, the next one claims all keys. The script evidently meets other keys in each run.
+    /// How often a claim is extended by the keys of a failed run. After that all keys are claimed, since each run seems to use other ones.
     private static let wideningsMax = 2
 
     private(set) var keys = ReadWriteSet()
@@ -13,15 +13,15 @@ struct ScriptClaim {
     private(set) var isExclusive = false
     private var wideningCount = 0
 
-    /// The claim for the next run, after this one has met a lock.
+    /// Returns the claim for the next run, after a run has failed on a locked key.
     func widened(by usage: ScriptTableView.Usage) -> ScriptClaim {
         guard usage.includesUnclaimedKeys else { return self }
         return ScriptClaim(
             keys: wideningCount < Self.wideningsMax ? usage.keys : .allKeys(isExclusive: true), wideningCount: wideningCount + 1)
     }
 
-    /// The claim for the next run, after a row has changed under this one. If all its keys were claimed, no client has changed the row. It
-    /// has probably expired.
+    /// Returns the claim for the next run, after a row that the script read has changed. If all its keys were already claimed, the row has
+    /// probably expired, so the next run is exclusive.
     func afterConflict(_ usage: ScriptTableView.Usage) -> ScriptClaim {
         usage.includesUnclaimedKeys && wideningCount < Self.wideningsMax ? widened(by: usage) : .exclusive
     }
@@ -29,8 +29,8 @@ struct ScriptClaim {
     static var exclusive: ScriptClaim { ScriptClaim(keys: .allKeys(isExclusive: true), isExclusive: true) }
 }
 
-/// What a leader remembers of the commands that it may have to run again, until they are applied. It only makes the next attempt more
-/// likely to succeed, so forgetting is safe.
+/// A leader's record of commands that have failed and will be sent again. It only helps the next attempt to succeed, so it is safe to
+/// forget.
 final class FailedAttempts {
     private struct Claims {
         var current = ScriptClaim()
@@ -47,7 +47,7 @@ final class FailedAttempts {
     /// The last failure of each command that has been refused as too long.
     private(set) var longTransactions: [CommandID: CommandFailure] = [:]
     private var claimsByCommand: [CommandID: Claims] = [:]
-    /// A claim can have many keys, and its node may never send the command again. So it is dropped after this time.
+    /// How long an unused claim is kept. It can have many keys, and its node may never send the command again.
     private let claimLifetime: TimeSpan
 
     init(procedureTimeout: TimeSpan) { claimLifetime = procedureTimeout * 16 }
@@ -83,7 +83,7 @@ final class FailedAttempts {
         if failedCommands.isEmpty { longTransactions = [:] }
         failedCommands.insert(id)
         if failure == .takesLong || longTransactions[id] != nil { longTransactions[id] = failure }
-        // A failure that only follows from the predecessor's says nothing about the script's keys.
+        // Widen the claim only if the session's previous command succeeded. Otherwise this failure says nothing about the script's keys.
         if let (claim, predecessor) = claimsByCommand[id]?.afterConflict.take(), !failedCommands.contains(predecessor) {
             claimsByCommand[id]?.current = claim
         }

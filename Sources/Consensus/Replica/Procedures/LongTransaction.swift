@@ -8,11 +8,11 @@ struct LongTransaction: Sendable {
     /// The command with its limit on the answer's size.
     let command: SessionCommand
     let transaction: Transaction
-    /// Whether it first gets a whole attempt on the table's thread. The replicas give less to a command that arrives in a burst of long ones.
+    /// Whether the leader first tries it on the table's thread with the full work limit, which replicas lower in a burst of long commands.
     let getsQuickAttempt: Bool
 
-    /// Conditions on all rows that such a transaction reads could be far larger than the transaction. So the leader's run only shows how
-    /// long it takes, and each replica applies it.
+    /// Whether the transaction reads or writes all keys. Conditions on all those rows would be too large to log, so the leader's run only
+    /// measures its duration, and each replica then applies the transaction itself.
     var usesWholeDatabase: Bool { ReadWriteSet(.mutation(command.mutation)).usesWholeDatabase }
 
     /// The transaction itself, marked so that each replica applies it whole. Release 0.7.0 lacks that mark, and expects `.fifth` instead.
@@ -30,7 +30,7 @@ struct LongTransaction: Sendable {
         return try? result(on: view, keyspace: usesWholeDatabase ? view : nil, view.stateMachine, limit: nil)
     }
 
-    /// Runs the transaction on the table's thread. Nil if it has to take the slow way, and `firstError` of `rows` may then say why.
+    /// Runs the transaction on the table's thread. Nil if it needs the slow-script thread, and `firstError` of `rows` may then say why.
     func quickResult(on rows: BudgetedRows, _ machine: StateMachine) -> ProcedureResult? {
         guard getsQuickAttempt, !usesWholeDatabase, let workMax = command.workMax else { return nil }
         return try? result(on: rows, keyspace: nil, machine, limit: WorkLimit(Int(workMax)))

@@ -43,13 +43,13 @@ final class ProcedureCall: Sendable {
         }
     }
 
-    /// What even its first run has to claim.
+    /// The keys whose writers have to wait even during the call's first run on the slow-script thread.
     var initialClaim: ReadWriteSet {
         if case .longTransaction(let long) = body, long.usesWholeDatabase { return .allKeys(isExclusive: true) }
         return ReadWriteSet(declaredKeys, isExclusive: true)
     }
 
-    /// Whether the versions of some keys decide the result. Rows that are not applied yet have no version.
+    /// Whether the call depends on `WATCH` versions. If so it can't read unapplied rows, which have no version yet.
     var watchesKeys: Bool {
         switch body {
         case .procedure(let procedure): !procedure.watched.isEmpty
@@ -57,9 +57,9 @@ final class ProcedureCall: Sendable {
         }
     }
 
-    /// Whether a run on this state may be answered without conditions if it writes nothing. The state has to include the connection's
-    /// previous command. A client that tracks keys is left out: it would miss a change between that state and the log entry, where its
-    /// reads are registered.
+    /// Whether a run on `machine` that writes nothing may be answered like a read, without checking its rows again. `machine` must include
+    /// the connection's previous command. A client with key tracking is excluded: its reads are registered only by the log entry, so it
+    /// would miss a change before that.
     func mayBeAnsweredAsRead(from machine: StateMachine) -> Bool {
         if case .procedure(let procedure) = body, procedure.tracker != nil { return false }
         guard readHorizon != nil, let kept = machine.sessions.session(id.session)?.kept else { return false }

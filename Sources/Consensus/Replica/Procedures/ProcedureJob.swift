@@ -157,7 +157,7 @@ private struct JobExecution {
             return (rows.firstError as? KeysLockedError).map { verdictForLockedKeys(call, for: $0.lockedKeys, number: number) }
                 ?? .needsOwnThread
         }
-        // The slow way knows what to do about a transaction's large outcome, and about a full disk.
+        // Pass a long transaction to `SlowProcedureRunner` if its outcome is large or the disk is full. Only that type handles both.
         if procedure == nil,
             job.leaderState.refusesWritesForFullDisk || result.writesAndReply.reply?.count ?? 0 > job.leaderState.loggedOutcomeBytesMax
         {

@@ -116,7 +116,7 @@ final class ProcedureScheduler {
         let id = CommandID(session: command.session, sequence: command.sequence)
         // Retry the scripts that wait for locks. The failed command may be a two-phase prepare, whose locks they were expecting.
         if case .failed = command.outcome { locksWereReleased() }
-        // The forecast of the unapplied writes has assumed that this command and the later ones of its session would succeed.
+        // If the command failed, discard the forecast of unapplied writes, which assumed that it and its session's later commands succeed.
         if failedAttempts.recordOutcome(command.outcome, of: id) { logTail = .discarded }
     }
 

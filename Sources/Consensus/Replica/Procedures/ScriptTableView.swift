@@ -67,7 +67,7 @@ package final class ScriptTableView: Sendable {
     /// Returns the key's row, or nil if it has none or has expired.
     package func row(of key: Key) throws -> FoundRow? {
         let row: FoundRow? = try read { rows, usage in
-            try use(key, &usage)
+            try claimKey(key, &usage)
             let unapplied = unappliedRows.isEmpty ? nil : unappliedRows[key]
             if unapplied != nil { usage.includesUnappliedWrites = true }
             let row = try unapplied ?? rows.row(of: key)
@@ -92,7 +92,7 @@ package final class ScriptTableView: Sendable {
     /// Answers a query for a list or count of all keys, for the function libraries, or for the versions of watched keys.
     package func answer(_ query: Query) throws -> Outcome {
         try read { rows, usage in
-            for key in query.keys.all { try use(key, &usage) }
+            for key in query.keys.all { try claimKey(key, &usage) }
             if Command.query(query).concernsAllKeys, usage.preconditions.keySet == nil { try useAllKeys(of: rows, &usage) }
             let outcome = try rows.answer(query, stateMachine)
             if case .libraries = query { usage.preconditions.libraries = Preconditions.digest(of: outcome) }
@@ -109,7 +109,7 @@ package final class ScriptTableView: Sendable {
         return try names.filter { try !isDue(rows.state(of: database.stored($0))?.expiresAt, at: time) }
     }
 
-    /// Reads any rows, without recording them. That serves only a run whose result is not logged.
+    /// Reads arbitrary rows without recording them as conditions. Use it only for a run whose writes are not logged.
     func readKeyspace<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
         try read { rows, usage in
             if usage.preconditions.keySet == nil { try useAllKeys(of: rows, &usage) }
@@ -120,7 +120,7 @@ package final class ScriptTableView: Sendable {
     /// Ends the view's read transaction. Further reads throw.
     package func close() { state.withLock { $0.rows = nil } }
 
-    private func use(_ key: Key, _ usage: inout Usage) throws(Failure) {
+    private func claimKey(_ key: Key, _ usage: inout Usage) throws(Failure) {
         if !usage.keys.writes(key) {
             usage.keys.write(key)
             usage.includesUnclaimedKeys = true

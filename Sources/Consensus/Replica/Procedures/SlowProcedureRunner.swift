@@ -59,7 +59,6 @@ final class SlowProcedureRunner {
     /// When a script last finished, or was seen to use the time that its data had added to its limit. The timeouts of waiting scripts count
     /// from here. A script that was interrupted at its limit is no progress: otherwise no script in a queue of endless ones would time out.
     private var lastProgressAt: Instant = .zero
-    /// Called after each run.
     var onRunFinished: () -> Void = {}
     /// Called when a slow script's log entry has been queued ahead of other scripts. The order of unapplied commands that `LogTail` has
     /// assumed for those scripts is then wrong.
@@ -72,12 +71,12 @@ final class SlowProcedureRunner {
         self.procedureTimeout = procedureTimeout
     }
 
-    /// A running script may outlive the replica, and must not keep the table's file open.
+    /// Interrupts a running script, which may outlive the replica and would keep the table's file open.
     deinit { currentRun?.interrupt() }
 
     private var waitQueue: ProposalWaitQueue { replica.proposals.waitQueue }
 
-    /// Whether the run still counts. It does not once its script has been answered, or the leader has changed.
+    /// Whether the run's result is still needed. It is not once its script has been answered, or the leader has changed.
     private func isWanted(_ run: Run) -> Bool { waitQueue.runningScript === run.waiter && !replica.isClosed }
 
     func startOrResumeRun() {
@@ -88,8 +87,8 @@ final class SlowProcedureRunner {
         if let currentRun { openViewIfDue(for: currentRun) }
     }
 
-    /// Ends a run whose view keeps a table on a tight disk from writing. The script then runs again exclusively: without other writes, the
-    /// table has nothing to write while that view is open.
+    /// Interrupts a run whose open view blocks the table's writes on a nearly full disk. The script is then retried with all other writes
+    /// held back, so that the table has nothing to write meanwhile.
     func interruptRunThatBlocksTable() {
         if let run = currentRun, case .reads = run.phase, !run.waiter.isExclusive { run.interrupt() }
     }
@@ -174,7 +173,7 @@ final class SlowProcedureRunner {
             answerWithError(run.waiter, Self.unreadableText)
             return releaseScriptThread()
         }
-        // The script would only run up to the locked key. A lock that is overdue is left for the script to meet, which then fails.
+        // If a key is locked, wait now, since the script would fail on reaching it. If the lock is overdue, let the script run and fail.
         let keys = run.waiter.summary.readWriteSet
         if !machine.deferred.isIdle, !keys.usesWholeDatabase, machine.deferred.overlap(keys), !machine.deferred.parts.stall(keys) {
             waitQueue.setState(.awaitsKeyUnlock, of: run.waiter)
@@ -242,7 +241,7 @@ final class SlowProcedureRunner {
                 || !replica.limits.allowsLoggedOutcome(
                     byteCount: effects.reply?.count ?? 0, areReplicasNearby: replica.areAllFollowersNearby)
         {
-            // Each replica would take as long as this run did, and other clients would time out meanwhile.
+            // Let each replica apply the transaction only if this run was short, since other clients would time out while they do.
             if lastProgressAt - run.startedAt < procedureTimeout / 2 { return proposeWhole(long, of: run) }
             answerWithError(run.waiter, CommandFailure.tooMuchWork.errorText, or: .tooMuchWork)
             return releaseScriptThread()
@@ -259,7 +258,7 @@ final class SlowProcedureRunner {
         releaseScriptThread()
     }
 
-    /// Lets each replica apply the transaction. The next run's view opens only after that, so others are served in between.
+    /// Proposes the transaction itself instead of its effects. The next slow run starts only once it is applied, so others get a turn.
     private func proposeWhole(_ long: LongTransaction, of run: Run) {
         lastProgressAt = replica.timing.now
         var entry = long.unrefusableEntry

@@ -2,7 +2,7 @@ import DecreeCommands
 import DecreeRows
 import DecreeShardState
 
-/// What the quick and the slow way of running a procedure both offer.
+/// The rows that a procedure reads, whether it runs on the table's thread or on the slow-script thread.
 protocol KeyedRows {
     var time: UInt64 { get }
     var featureLevel: UInt16 { get }
@@ -20,7 +20,7 @@ extension BudgetedRows: KeyedRows {
 
 /// The rows on which the leader runs a `LongTransaction`.
 struct TransactionRows: ReadableRows {
-    /// Those of the keys that the transaction names. They become the conditions of its log entry.
+    /// The rows of the keys that the transaction names. They become the conditions of its log entry.
     private(set) var named: [ProcedureResult.KeyAndRow] = []
     let count: UInt64
     let others: OtherDatabaseKeyCounts
@@ -31,7 +31,7 @@ struct TransactionRows: ReadableRows {
     private let source: any KeyedRows
     private let keyspace: ScriptTableView?
 
-    /// A transaction that uses a whole database finds all other rows in `keyspace`.
+    /// Reads the rows of `keys` from `source`. `keyspace` supplies all other rows, for a transaction that uses a whole database.
     init(_ keys: [Key], in source: some KeyedRows, keyspace: ScriptTableView?) throws {
         self.source = source
         self.keyspace = keyspace
@@ -50,7 +50,7 @@ struct TransactionRows: ReadableRows {
     }
 
     var time: UInt64 { source.time }
-    /// Staged rows number their new collections themselves.
+    /// Unused, since the overlay that takes the transaction's writes assigns the IDs of new collections itself.
     var nextCollection: UInt64 { 0 }
 
     func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {

@@ -50,7 +50,7 @@ final class ClientQueries {
         case .read(let stop as StopAwaiting):
             blockedClients?.removeClient(origin, stop)
             messageTransport.send(.answer(token: token, .done), to: origin)
-        // Below the floor, another node gets a refusal and retries. Release 0.7.0 would fail its waiting commands at a low level.
+        // Report the feature level to another node only once it is at least `.floor`: release 0.7.0 fails its commands at a lower one.
         case .modifiedSlots
         where query == .featureLevel && replica.status.leads != nil && (replica.status.level >= .floor || origin == ownNodeID):
             messageTransport.send(.answer(token: token, .integer(Int64(replica.status.level.rawValue))), to: origin)

@@ -92,13 +92,13 @@ final class ReplicaReads {
         if case .scan(after: 1..., _, _, _, _) = query { !replica.isReadLeaseHolder && !replica.mayHaveGrantedReadLeases } else { false }
     }
 
-    /// Answers a short read of another node's client as this node's event loops answer those of their own: under the lease, and without a
-    /// queue. Returns nil, without any effect, if `start` has to take it. That is so while it could overtake a read of its connection.
+    /// Answers a short read from another node's client inline, under the lease. Returns nil, without any effect, if the read has to be
+    /// queued with `start`, such as when it could overtake an earlier read of its connection.
     func answerInline(_ query: Query, in pipeline: ReadPipeline.ID) -> Outcome? {
         guard replica.status.leads != nil, query.isOfClient, pipeline.connection != nil, !queue.mayHaveReads(in: pipeline),
             let outcome = replica.tableForLeaseReads?.answer(query)
         else { return nil }
-        // The queue knows which failures are worth a wait.
+        // Leave a failed read to the queue, which retries it if the failure is temporary.
         if case .failed = outcome { return nil }
         return outcome
     }

@@ -9,7 +9,7 @@ import DequeModule
 final class SnapshotExchange {
     /// The limit on the snapshots that backups and operators wait for.
     static let pendingBackupRequestsMax = 8
-    /// The same for the chunks that they read. A backup far away needs this many to keep its link busy.
+    /// The limit on their pending chunk reads. A distant backup needs this many to keep its link busy.
     private static let pendingBackupReadsMax = 32
 
     private let replica: Replica
@@ -211,8 +211,7 @@ final class SnapshotExchange {
         return true
     }
 
-    /// Reads the snapshot's chunk at `offset`. With `isDoubted`, storage first checks the snapshot for damage. Returns false if too many
-    /// requests wait.
+    /// Reads the snapshot's chunk at `offset`, after a check of the snapshot if `checksForDamage`. False if too many requests wait.
     func tryStartChunkRead(
         slot: Slot, offset: UInt64, checksForDamage isDoubted: Bool = false, completion: @escaping (SnapshotChunk?) -> Void
     ) -> Bool {

@@ -154,7 +154,7 @@ package struct SnapshotFetch: Hashable {
         }
     }
 
-    /// Waits longer for this peer. The next one would copy its table too, in vain, and is often the leader.
+    /// Extends the wait for a peer that is still making its snapshot. Asking the next peer, often the leader, would start a needless copy.
     package mutating func peerIsMakingSnapshot(_ node: NodeID, at now: Instant) {
         guard case .awaitingFirstChunk = phase, node == currentPeer else { return }
         phase = .awaitingFirstChunk(until: now + Self.firstChunkTimeout)

@@ -12,8 +12,8 @@ package struct SnapshotServing {
     /// How long the log entries that follow a snapshot are kept for the peer that fetches it, counted from that peer's last request.
     package static let logRetentionAfterLastRequest = TimeSpan.milliseconds(30_000)
 
-    /// A step copies 1 MiB. So a peer keeps waiting (`SnapshotFetch.firstChunkTimeout`) only for a copy of 32 MiB a second or more, and turns
-    /// from a slow disk to another replica.
+    /// How many copy steps of 1 MiB pass between two progress reports. A peer waits `SnapshotFetch.firstChunkTimeout` for each, so it turns
+    /// to another replica if the copy is slower than 32 MiB/s.
     private static let stepsPerProgressReport: Int = 64
 
     package enum Action: Hashable {
@@ -64,7 +64,7 @@ package struct SnapshotServing {
         return serveQueuedRequests(isLeader: isLeader)
     }
 
-    /// Tells the peers that wait for a snapshot that it is worth the wait.
+    /// Counts a step in making a snapshot, and regularly reports progress to the waiting peers so that they don't time out.
     package mutating func snapshotMakingProgressed() -> [Action] {
         makingStepCount += 1
         guard makingStepCount.isMultiple(of: Self.stepsPerProgressReport) else { return [] }

@@ -22,7 +22,6 @@ package struct TableHashVotes: Hashable {
         var tally = HashTally()
         /// When the replicas first reported different hashes for this slot. Nil once a quorum agrees, or the difference has been reported.
         var hashesDifferSince: Instant?
-        /// The hash that a quorum of replicas has reported for this slot.
         var agreedHash: UInt64?
         /// Whether the agreed hash is in the log, or soon will be.
         var isAgreedHashProposed = false

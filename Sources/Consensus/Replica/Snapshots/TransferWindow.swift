@@ -14,7 +14,6 @@ package struct TransferWindow: Hashable {
     private var measurementStartOffset: UInt64 = 0
     private var measurementStartedAt: Instant
     private var measurementEndOffset: UInt64 = 0
-    /// The throughput in the last completed measurement.
     private var measuredBytesPerSecond: Double = 0
 
     package init(at now: Instant) { measurementStartedAt = now }

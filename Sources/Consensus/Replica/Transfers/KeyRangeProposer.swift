@@ -19,7 +19,7 @@ final class KeyRangeProposer {
     /// Returns the connection for sending commands to another shard. It is used to ask the shards that get keys from this one.
     var executorOfShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
     private var knowsAgreedShardMap = false
-    /// Whether the map knows this node's directory. Otherwise the shard's keys may be in a directory that is not mounted yet.
+    /// Whether the cluster's map records this node's data directory. If not, the shard's keys may be in one that is not mounted yet.
     private var isDirectoryClaimed: Bool = false
     private var movedKeysInquiry: MovedKeysInquiry?
     private var leaderBallot: Ballot?

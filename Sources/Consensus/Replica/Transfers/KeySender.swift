@@ -32,8 +32,8 @@ package final class KeySender {
     private static let retryDelayIfTransactionStalled: TimeSpan = .milliseconds(1000)
     /// The most retries of a write of rows that fails at the receiver. After that, the transfer starts over.
     private static let sendRetryLimit: Int = 20
-    /// The limit is lower once this shard has stopped serving the keys: no shard serves them then, and starting over lets this shard serve
-    /// them again sooner.
+    /// The lower limit on retries once this shard has stopped serving the keys. No shard serves them then, and starting over lets this one
+    /// serve them again sooner.
     private static let sendRetryLimitWhileKeysUnserved: Int = 2
 
     let receiver: ShardDescription
@@ -161,7 +161,7 @@ package final class KeySender {
             replicatedStage = reached
             switch reached {
             case .copying, .handingOver:
-                // A split's new shard has its feature level only once it has taken a command.
+                // In a split, read the receiver's feature level later, since a new shard has one only after its first command.
                 if endpoints.isMerge { readReceiverLevel { [self] in prepareReceiver() } } else { prepareReceiver() }
             case .handedOver:
                 resetAttempt(to: .deletingMovedRows)
@@ -301,8 +301,8 @@ package final class KeySender {
     private func handOverKeys() {
         invariant(reader.backlog.hasReadAllScannedKeys && reader.outbox.isEmpty, "every key has been copied once before the hand-over")
         if !reader.throttle.delaysWritesUntilLocksEnd { releaseDelayedClientWrites() }
-        // Wait for a running script that has earned time beyond its limit. If its keys moved now, its work would be lost, and the commands
-        // queued behind it would still be at this shard after their keys have left.
+        // Wait for a script that runs on an extended time limit. If its keys moved now, its work would be lost, and the commands queued
+        // behind it would still be at this shard after their keys have left.
         guard !endpoints.isScriptWithExtraTimeRunning() else { return wait { $0.runNextCopyStep() } }
         requests.writeToOwnShard(.handOver(receiver: receiver.id.rawValue, attempt: attemptNumber)) { [self] outcome in
             guard outcome != .failed(.locked) else { return awaitLockRelease() }

@@ -18,7 +18,7 @@ package struct TransferEndpoints {
     /// Whether a transaction across shards has locked one of these keys. One that is overdue to commit or abort does not count, since it
     /// may never release them.
     let hasTransactionLocks: (KeyBounds) -> Bool
-    /// Whether a script is running that has earned at least a second beyond its normal time limit.
+    /// Whether a script is running whose time limit has been extended by at least a second, because it reads many rows.
     let isScriptWithExtraTimeRunning: () -> Bool
 
     package init(

@@ -14,7 +14,7 @@ struct TransferStepSize {
     /// heartbeats on the same link, since the fastest round trip is pure network latency.
     private let toleratedQueueingDelay: TimeSpan
     private var fastestRoundTrip: TimeSpan?
-    /// Each such span of network latency allows a write to grow by one base size. With 80 ms, for example, it gets four times that size.
+    /// A write may grow by one base size for each such amount of network latency. At 80 ms, for example, it is four times that size.
     private static let latencyPerScaleIncrement: TimeSpan = .milliseconds(20)
     private static let scaleFactorMax: Int = 16
     /// How many writes' round trips are kept. If the fastest of them took little more than the link's bare latency, the receiver applies

@@ -75,7 +75,7 @@ final class ProposalWaitQueue {
         var blocksAllNewLocks: Bool = false
 
         mutating func add(_ waiter: Waiter) {
-            // The running script's keys are checked by themselves. They can be so many that merging them would block the event loop.
+            // Skip the running script, whose keys are checked separately. They can be so many that merging would block the event loop.
             guard waiter.state != .scriptIsRunning else { return }
             if waiter.summary.readWriteSet.usesWholeDatabase {
                 blocksAllNewLocks = true
@@ -85,7 +85,6 @@ final class ProposalWaitQueue {
         }
     }
 
-    /// How often the waiting commands are checked for timeouts.
     private static let timeoutCheckInterval: TimeSpan = .milliseconds(50)
     /// How often a node is told that its command still waits. The node sends a command again after a second without news, so this is well
     /// below that.
@@ -117,7 +116,6 @@ final class ProposalWaitQueue {
     /// Tells whether a transaction already has locks in this shard. Its further requests must not wait for a script, since the script may
     /// be waiting for those locks.
     var transactionHoldsLocks: (TransactionID) -> Bool = { _ in false }
-    /// Called for each command that begins to wait.
     var onWaitBegan: (CommandID) -> Void = { _ in }
 
     init(timing: any TimingPort, procedureTimeout: TimeSpan) {

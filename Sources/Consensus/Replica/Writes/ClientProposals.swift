@@ -84,7 +84,6 @@ final class ClientProposals {
         return barredKeys().contains(where: locks.uses) || !step.isLock && replica.proposals.waitQueue.wouldLocksDelayScript(locks)
     }
 
-    /// Returns `procedureScheduler`, and creates it on first use.
     private var lazyProcedureScheduler: ProcedureScheduler {
         let scheduler =
             procedureScheduler

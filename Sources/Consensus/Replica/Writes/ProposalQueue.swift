@@ -6,7 +6,7 @@ import DequeModule
 
 /// The leader's commands, in the log's order, from their arrival until the table is given their entries. A command is first *queued*, then
 /// taken into a batch, and then *proposed* with a slot. A queued procedure holds up the commands behind it until it has run. A command that
-/// has to wait for longer moves to `waiting`, where others can pass it.
+/// has to wait for longer moves to `waitQueue`, where others can pass it.
 final class ProposalQueue {
     /// What happens to a queued procedure after an attempt to run it.
     enum ProcedureRunResult {
@@ -29,7 +29,6 @@ final class ProposalQueue {
     var refreshTimeInCommand: (inout [UInt8]) -> Void = { _ in }
     private var lastAssignedLogTailSequence: UInt64 = 0
     private var queuedByteCount: Int = 0
-    /// The number of procedures in `queued`.
     private(set) var queuedProcedureCount: Int = 0
 
     init(waitQueue: ProposalWaitQueue) { self.waitQueue = waitQueue }
