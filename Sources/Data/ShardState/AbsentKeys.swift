@@ -7,7 +7,7 @@ package import DecreeRows
 /// `WATCH` detects a write by comparing a key's versions, so a key without a row needs a version too. This type holds that version until
 /// the key is written. A key whose version is dropped for another reason counts as written, which only makes a client retry.
 package struct AbsentKeys: Hashable, Sendable {
-    /// When the count of versions would exceed this, the older half is dropped.
+    /// The maximum number of versions. When it would be exceeded, the older half is dropped.
     package static let countMax = 8192
     /// This bit distinguishes an absent key's version from an existing key's version, which is the slot of its last write.
     private static let mark: UInt64 = 1 << 62
@@ -37,7 +37,7 @@ package struct AbsentKeys: Hashable, Sendable {
     mutating func receive(_ command: TransferCommand, _ outcome: Outcome) {
         if case (.prepare, .integer(0)) = (command, outcome) { self = AbsentKeys() }
         if case (.absentKeys(_, let keys), .done) = (command, outcome) { self = keys }
-        // After a split, both shards hold versions of keys that they do not serve, and checksums can't tell which those are.
+        // Drop all versions on a merge: an earlier split leaves a shard with versions of keys it does not serve, and checksums hide which.
         if case (.merge(_, .open), .done) = (command, outcome) { self = AbsentKeys() }
     }
 

@@ -6,7 +6,7 @@ package enum Command: Hashable, Sendable {
     case query(Query)
     case mutation(Mutation)
 
-    /// The feature level that a group must have for this command. It says nothing of levels up to the floor, which every group has.
+    /// The feature level that a group needs for this command. It may be 0 if the floor, which every group has, is enough.
     package var neededLevel: UInt16 {
         switch self {
         case .query(let query): query.neededLevel

@@ -48,7 +48,7 @@ package enum Corrections {
 
     private static func replacement(of mutation: Mutation) -> Mutation? {
         if case .write(let write) = mutation { return replacement(of: write).map { .write($0) } }
-        // A script has its reply already, so its commands must do what they did when it ran.
+        // Leave a script's transaction alone: its reply is already computed, so its commands must do what they did when it ran.
         guard case .transaction(let transaction) = mutation, transaction.reply == nil else { return nil }
         let commands = transaction.commands.map { command -> Command in
             if case .mutation(let part) = command, let replaced = replacement(of: part) { .mutation(replaced) } else { command }

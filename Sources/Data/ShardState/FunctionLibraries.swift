@@ -45,7 +45,7 @@ package enum LibraryChange: Hashable, Sendable {
 
 /// The function libraries of a shard. This is replicated state, stored alongside the rows.
 package struct FunctionLibraries: Hashable, Sendable {
-    /// Ascending by name.
+    /// The libraries, sorted by name.
     package private(set) var all: [FunctionLibrary]
     /// The lowercased names of all functions, so that a load need not scan the other libraries.
     private var functionNames: Set<String>

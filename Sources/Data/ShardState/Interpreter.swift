@@ -8,7 +8,7 @@ package struct Interpreter: Hashable, Sendable {
     var absentKeys: AbsentKeys
     /// Whether the clock was ever reset. If so, a script or a coordinator may still bring a time from before the reset.
     var wasClockReset: Bool = false
-    /// Must be the same on every replica of a shard.
+    /// The maximum length of a value. It must be the same on every replica of a shard.
     private let valueBytesMax: Int
     // Replicas of earlier releases must get the same result from any entry that they can read. So each entry says which rules apply to it
     // (docs/internals/sizes.md). These three properties change only while an entry is applied.
@@ -23,7 +23,7 @@ package struct Interpreter: Hashable, Sendable {
         self.valueBytesMax = valueBytesMax
     }
 
-    /// For a script's commands, which run on staged rows and need no other state.
+    /// Creates an interpreter for a script's commands, which run on staged rows and need no other state.
     package init(valueBytesMax: Int = StateMachine.valueBytesMax) {
         self.init(libraries: FunctionLibraries(), transfers: KeyTransfers(), absentKeys: AbsentKeys(), valueBytesMax: valueBytesMax)
     }
@@ -112,7 +112,7 @@ package struct Interpreter: Hashable, Sendable {
     package func context(slot: UInt64 = 0, now: UInt64, budget: AnswerBudget = .unlimited) -> OperationContext {
         var context = OperationContext(
             slot: slot, now: now, valueBytesMax: valueBytesMax, isBelowLevel3: isBelowLevel3, rules: rules, answerBytesMax: answerBytesMax)
-        // Earlier releases build the whole answer, and the work that they count for it decides what the entry does.
+        // Apply the budget only from level 5 on. Earlier releases build the whole answer, and that work decides the entry's outcome.
         if rules >= .fifth { context.budget = budget }
         return context
     }
@@ -300,7 +300,7 @@ package struct Interpreter: Hashable, Sendable {
         Outcome, StagedChanges?
     ) {
         var staged = StagedRows(over: rows, at: transaction.preconditions?.time, limit: limit)
-        // A script has its reply already, so its commands must do what they did when it ran.
+        // Don't limit a script's answers: its reply is already computed, so its commands must do what they did when it ran.
         let isAnswered = transaction.reply == nil
         var answers = TransactionAnswers(bytesMax: isAnswered ? min(Outcome.transactionBytesMax, answerBytesMax) : .max, rules: rules)
         do {
@@ -311,7 +311,7 @@ package struct Interpreter: Hashable, Sendable {
                     case .mutation(.write(let write)): try perform(write, slot: slot, on: &staged, budget: answers.budget)
                     case .mutation: preconditionFailure("a transaction has no other mutations than writes")
                     }
-                // A later command may delete the key again.
+                // Drop the absent-key versions after each command, since a later command may delete the key again.
                 if case .mutation(let mutation) = command { try absentKeys.forgetWritten(by: mutation, in: staged) }
                 if isAnswered { try answers.append(outcome) }
             }

@@ -89,7 +89,7 @@ struct Keyspace<Base: ReadableRows> {
                 if transfers.servesAll || transfers.shows(row.key), !hasOthers || Database(of: row.key) == database { keys.append(row.key) }
             }
             if position >= rows.largestID || found.count < wanted && position >= found.last?.id ?? 0 { return (keys, 0) }
-            // The page has the whole database, unless it lists a key that the enclosing transaction deleted.
+            // End the scan early if the page has as many keys as the database, and the enclosing transaction deleted none of them.
             if fills, keys.count == size, try keys.allSatisfy({ try rows.state(of: $0) != nil }) { return (keys, 0) }
             readCount += wanted
         }

@@ -7,7 +7,7 @@ package enum Mutation: Sendable {
     case write(AnyWrite)
     case shared(SharedWrites)
     indirect case transaction(Transaction)
-    /// Never proposed as it is: the leader runs it, and proposes its effects instead. In the log it would have no effect.
+    /// A script or transaction that the leader runs, in order to propose its effects instead. In the log it would have no effect.
     indirect case procedure(Procedure)
     indirect case changeLibraries(LibraryChange)
     indirect case transfer(TransferCommand)
@@ -15,7 +15,7 @@ package enum Mutation: Sendable {
     /// Removes those of the keys that have expired. The leader proposes it, without a session. With no keys it only advances the log's
     /// time. With `skipsUsed` (feature level 4), it skips keys that a deferred command or a transaction uses. Otherwise it waits for them.
     indirect case removeExpired(keys: [Key], skipsUsed: Bool = false)
-    /// Refuses those of these deferred commands that have not started, and wait only for locks. Their node sends it when they are overdue.
+    /// Refuses the listed deferred commands if they have not started, and wait only for locks. Their node sends this when they are overdue.
     case cancel([CommandID])
     /// Assigns versions to keys that `WATCH` found absent, and returns the versions. The leader proposes it.
     case watchAbsent(keys: [Key])
@@ -47,7 +47,7 @@ package enum Mutation: Sendable {
         case transaction = 24
         case procedure = 25
         case changeLibraries = 26
-        /// The number of an `OperationCode.collection` follows.
+        /// A write to a collection. The next byte is the operation's number (`OperationCode.collection`).
         case collection = 27
         case transfer = 28
         case watchAbsent = 32
@@ -141,14 +141,14 @@ package enum Mutation: Sendable {
         }
     }
 
-    /// Whether it removes keys that it does not name.
+    /// Whether the mutation is or contains a flush, which removes keys without naming them.
     package var isFlush: Bool {
         if case .write(let write) = self { return write.isFlush }
         if case .transaction(let transaction) = self { return transaction.commands.contains { $0.write?.isFlush ?? false } }
         return false
     }
 
-    /// Whether it is a flush, or prepares one.
+    /// Whether the mutation is a flush, or the two-phase prepare of a transaction with a flush.
     package var isOrPreparesFlush: Bool {
         if case .twoPhase(.prepare(let prepare)) = self { Mutation.transaction(prepare.transaction).isFlush } else { isFlush }
     }

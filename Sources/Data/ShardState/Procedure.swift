@@ -6,9 +6,9 @@ package import DecreeRows
 package struct Procedure: Hashable, Sendable {
     /// What else the client's connection has in flight. This decides which session the procedure uses.
     package enum Position: UInt8, Sendable {
-        /// Its pipeline has only procedures.
+        /// The connection's pipeline has only procedures.
         case amongProcedures = 2
-        /// Its pipeline has plain commands too, so it shares their session.
+        /// The pipeline has plain commands too, so the procedure shares their session.
         case amongCommands = 3
     }
 
@@ -69,7 +69,7 @@ package struct Procedure: Hashable, Sendable {
     package let keys: [[UInt8]]
     /// The user whose permissions apply to the scripts' commands. Nil means no restrictions.
     package let user: [UInt8]?
-    /// Nil below feature level 3. The byte form then has neither `sources` nor `notes`.
+    /// The procedure's pipeline context. Nil below feature level 3, where the byte form has neither `sources` nor `notes`.
     package var position: Position?
     package var notes: Notes = []
     /// Identifies a client that tracks keys. The reply then includes it, and the keys that were read. Nil below feature level 3.

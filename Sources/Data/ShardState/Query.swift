@@ -33,7 +33,7 @@ package enum Query: ByteForm, Sendable {
     case movingRows(keys: [Key])
     /// The transfers of the shard's keys, each in its byte form.
     case transfers
-    /// The subkey and the value of each element.
+    /// Reads a range of a collection's elements. The answer has each element's subkey and value.
     indirect case elements(of: UInt64, ElementRange, limit: Int)
     /// Valid only as the first command of a script's effects. It returns nothing.
     indirect case preconditions(Preconditions)
@@ -48,10 +48,10 @@ package enum Query: ByteForm, Sendable {
     case deferredOutcomes([CommandID])
     /// A read by a cross-shard transaction.
     indirect case part(PartRead)
-    /// The procedure's reply as a value, or `ScriptRead.needsEntry`.
+    /// Runs a read-only procedure. The answer is its reply, or `ScriptRead.needsEntry`.
     indirect case script(ScriptRead)
 
-    /// Whether its operands alone show that it is too much work for the table's thread.
+    /// Whether the query's operands alone show that it is too much work for the table's thread.
     package var isLong: Bool { if case .read(let read) = self { read.isLong } else { false } }
 
     package static let version: UInt8 = 1
@@ -68,16 +68,16 @@ package enum Query: ByteForm, Sendable {
         case modifiedSlots = 15
         case transaction = 16
         case libraries = 17
-        /// The number of an `OperationCode.collection` follows.
+        /// A read of a collection. The next byte is the operation's number (`OperationCode.collection`).
         case collection = 18
         case rows = 19
         /// The range is its lower and its upper subkey, and u8 for whether it is reversed.
         case elements = 20
-        /// Ends with the kind of the keys u8.
+        /// A scan with a type filter. The encoding ends with the key type, u8.
         case scanKind = 21
         case transfers = 22
         case movingRows = 23
-        /// Ends with the kind of the keys + 1 and the database + 1, each u8 and 0 for all.
+        /// A scan of another database, or of all. It ends with the key type + 1 and the database + 1, each a u8 in which 0 means all.
         case scanDatabase = 24
         case databaseSizes = 25
         case randomKeyOfDatabase = 26

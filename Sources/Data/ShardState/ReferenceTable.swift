@@ -22,7 +22,7 @@ package struct ReferenceTable: Hashable, Sendable {
         return try machine.apply(command, slot: slot, stamp: stamp, to: &rows, report: report)
     }
 
-    /// `bytes` is the payload of a log entry of kind *command*.
+    /// Decodes and applies a command. `bytes` is the payload of a log entry of kind *command*.
     @discardableResult
     package mutating func apply(bytes: [UInt8], slot: UInt64, stamp: UInt64) throws -> Outcome {
         try apply(SessionCommand(bytes: bytes), slot: slot, stamp: stamp)
@@ -30,7 +30,7 @@ package struct ReferenceTable: Hashable, Sendable {
 
     package func answer(_ query: Query, at time: UInt64 = 0) throws -> Outcome { try machine.answer(query, from: rows, at: time) }
 
-    /// A table that is restored from a backup has no sessions.
+    /// Drops all sessions, as a restore from a backup does.
     package mutating func forgetSessions() { machine.forgetSessions() }
 
     package mutating func takeSessionChanges() -> SessionChanges { machine.takeSessionChanges() }

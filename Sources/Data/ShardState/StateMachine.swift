@@ -50,7 +50,7 @@ package struct StateMachine: Hashable, Sendable {
         rows.advance(to: clockOffset.shardTime(of: command.time))
         if !deferred.outcomes.isEmpty { deferred.outcomes.forgetOld(at: stamp) }
         if deferred.longArrivals?.hasEnded(at: stamp) == true { deferred.longArrivals = nil }
-        // These come without a session, from the leader or from a backup.
+        // Handle the commands that have no session first. They come from the leader, or from a backup.
         switch command.mutation {
         case .step(let workMax, let unlocksFlushes):
             if unlocksFlushes, deferred.unlockFlushes(lastID: rows.largestID) {
@@ -58,7 +58,7 @@ package struct StateMachine: Hashable, Sendable {
                 // Wake the scripts that are waiting for the flush's lock.
                 try report(.finished(command.id, .done), &rows)
             }
-            try step(workMax: workMax, continuesOne: true, slot: slot, stamp: stamp, on: &rows, report: report)
+            try runDeferredCommands(workMax: workMax, continuesOne: true, slot: slot, stamp: stamp, on: &rows, report: report)
             return .done
         case .removeExpired(let keys, let skipsUsed): return try removeExpired(keys, skipsUsed: skipsUsed, command, slot: slot, on: &rows)
         case .transfer(.claim), .transfer(.establish): return try interpreter.perform(command, slot: slot, on: &rows)
@@ -81,9 +81,10 @@ package struct StateMachine: Hashable, Sendable {
             }
             let outcome =
                 if case .shared(let shared) = command.mutation {
-                    try begin(shared, of: command, slot: slot, on: &rows, report: report)
+                    try startCommand(shared, of: command, slot: slot, on: &rows, report: report)
                 } else {
-                    try holdBack(command, slot: slot, at: rows.time) ?? begin(command, slot: slot, stamp: stamp, on: &rows, report: report)
+                    try holdBack(command, slot: slot, at: rows.time)
+                        ?? startCommand(command, slot: slot, stamp: stamp, on: &rows, report: report)
                 }
             sessions.keep(outcome, of: command, at: index)
             if let refusal = RefusedCommands(of: command.mutation, outcome) { try report(.refused(refusal, slot: slot), &rows) }
@@ -123,7 +124,7 @@ package struct StateMachine: Hashable, Sendable {
         for transfer: TransferCommand, stamp: UInt64, _ rows: inout Base, _ report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
         guard case .handOver = transfer.step, let keys = transfers[transfer.link]?.keys else { return }
-        // Answer `outdated`: after `conflict`, a coordinator would retry immediately, and lock more keys.
+        // Vote `outdated` and not `conflict`, after which a coordinator would retry immediately, and lock more keys.
         let outcome = Vote.outdated(floor: deferred.parts.floor).outcome
         try refuse(deferred.takeLockRequests(in: keys), with: outcome, stamp: stamp, &rows, report)
     }
@@ -158,7 +159,7 @@ package struct StateMachine: Hashable, Sendable {
         }
     }
 
-    private mutating func begin<Base: Rows>(
+    private mutating func startCommand<Base: Rows>(
         _ command: SessionCommand, slot: UInt64, stamp: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
         guard let workMax = command.workMax, !deferred.isFull else {
@@ -176,7 +177,7 @@ package struct StateMachine: Hashable, Sendable {
         return outcome ?? .failed(.deferred)
     }
 
-    private mutating func begin<Base: Rows>(
+    private mutating func startCommand<Base: Rows>(
         _ shared: SharedWrites, of command: SessionCommand, slot: UInt64, on rows: inout Base,
         report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
@@ -210,7 +211,7 @@ package struct StateMachine: Hashable, Sendable {
         let limit = command.workMax.map { WorkLimit(Int($0)) }
         guard !used.isEmpty else { return try interpreter.perform(command, slot: slot, on: &rows, limit: limit) }
         let outcome = try interpreter.perform(removal(keys.filter { !deferred.use($0) }), slot: slot, on: &rows, limit: limit)
-        // Avoid `done`, since the leader counts only the entries that have another outcome.
+        // Return 0 instead of `done`, since the leader counts only removal entries whose outcome is not `done`.
         if skipsUsed { return outcome == .done ? .integer(0) : outcome }
         deferred.add(DeferredCommand(removal(used), slot: slot, CommandProgress(time: rows.time)))
         return .failed(.deferred)
@@ -234,7 +235,8 @@ package struct StateMachine: Hashable, Sendable {
         // Start the waiting commands now. A separate step would cost them another commit.
         if hadPart {
             deferred.unlocked(at: rows.time)
-            try step(workMax: command.workMax ?? .max, continuesOne: false, slot: participant.slot, stamp: stamp, on: &rows, report: report)
+            try runDeferredCommands(
+                workMax: command.workMax ?? .max, continuesOne: false, slot: participant.slot, stamp: stamp, on: &rows, report: report)
         }
         try reportParts(&rows, report)
         return outcome
@@ -244,7 +246,7 @@ package struct StateMachine: Hashable, Sendable {
         for id in deferred.takeTouchedParts() { try report(.part(id, deferred.parts[id]?.open), &rows) }
     }
 
-    private mutating func step<Base: Rows>(
+    private mutating func runDeferredCommands<Base: Rows>(
         workMax: UInt16, continuesOne: Bool, slot: UInt64, stamp: UInt64, on rows: inout Base,
         report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
@@ -261,7 +263,7 @@ package struct StateMachine: Hashable, Sendable {
         let offset = clockOffset
         var finishedReset: UInt64?
         func reset(_ next: inout DeferredCommand, by milliseconds: UInt64) throws -> Bool {
-            // The first turn only takes the lock. So a reset never finishes in `beginWaiting`, among commands that still have the old time.
+            // The first step only takes the lock, so a reset never finishes in `beginWaiting`, among commands that use the old time.
             guard exchange(&next.progress.lastStep, with: slot) != 0 else { return false }
             next.progress.write.workLeft = workMax
             let isDone = try TimeShift(milliseconds: milliseconds).proceed(&next.progress.write, on: &rows)

@@ -28,7 +28,7 @@ package struct Transaction: Hashable, Sendable {
     /// The maximum total size of the answers of a read-only transaction. It is more than a gateway buffers for its clients.
     package static let readBytesMax = 256 << 20
 
-    /// Nil unless this transaction holds a script's effects, at feature level 3 or above.
+    /// What a script's effects depend on. Nil unless this transaction holds a script's effects, at feature level 3 or above.
     package var preconditions: Preconditions? {
         if case .query(.preconditions(let preconditions))? = commands.first { preconditions } else { nil }
     }
@@ -77,12 +77,12 @@ package struct Transaction: Hashable, Sendable {
         return []
     }
 
-    /// Whether it changes nothing, so that it need not go through the log.
+    /// Whether the transaction only reads, so that it need not go through the log.
     package var isReadOnly: Bool {
         commands.allSatisfy { if case .query = $0 { true } else { false } }
     }
 
-    /// Whether, as a log entry, it holds reads that must stay in order with the writes of a pipeline.
+    /// Whether the transaction only holds a pipeline's reads, which go through the log to stay in order with its writes.
     var isPipelinedRead: Bool { reply == nil && isReadOnly }
 }
 
@@ -96,7 +96,7 @@ package struct WatchedKey: Hashable, Sendable {
         self.modifiedSlot = modifiedSlot
     }
 
-    /// `current` is the key's version now, from `Query.modifiedSlots`. A key that was absent without a version only has to still be absent.
+    /// Whether `current`, the key's version from `Query.modifiedSlots`, shows no write. A key watched at version 0 need only be absent.
     package func isUnchanged(_ current: UInt64) -> Bool { current == modifiedSlot || modifiedSlot == 0 && AbsentKeys.isVersion(current) }
 }
 
@@ -108,8 +108,8 @@ package struct ExpectedRow: Hashable, Sendable {
     package let content: [UInt8]?
     package let expiresAt: UInt64?
 
-    /// A collection that an unapplied command creates has a provisional id from this one up. Its expected row has the id 0, which matches
-    /// any id.
+    /// The lowest provisional id, which a collection has until the command that creates it is applied. Its expected row has the id 0, which
+    /// matches any id.
     package static let firstProvisionalID: UInt64 = 1 << 61
 
     /// From feature level 4 on, a value of at least this length is represented by `StringValue.digest`. SHA-1 would reread all of it after
@@ -117,7 +117,7 @@ package struct ExpectedRow: Hashable, Sendable {
     private static let digestedBytesMin: Int = 4096
     private static let digestTag: UInt8 = 255
 
-    /// `level` is the group's feature level.
+    /// Encodes `content` in the form that the group's feature level `level` allows.
     package init(key: [UInt8], content: RowContent?, expiresAt: UInt64?, atLevel level: UInt16 = 2) {
         self.key = key
         self.content = content.map { Self.bytes(of: $0, atLevel: level) }
@@ -167,7 +167,7 @@ package struct ExpectedRow: Hashable, Sendable {
 /// The `positions` of a batch are encoded as one more command, which the ledger's views skip as a query: 0 u8, then counted bytes with
 /// `positionsMark` and one u32 for each position.
 extension Transaction {
-    /// No encoded query begins with these bytes.
+    /// The prefix of the encoded positions. No encoded query begins with these bytes.
     private static let positionsMark: [UInt8] = [0, 0]
 
     var byteCount: Int {

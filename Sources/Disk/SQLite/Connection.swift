@@ -21,7 +21,7 @@ package struct Connection: ~Copyable {
         path: String, access: Access, busyTimeout: Int32, vfs: String? = nil, checksums: PageChecksums? = nil, query: String? = nil
     ) throws(StorageError) {
         if let problem = SQLiteLibrary.problem { throw StorageError(.other, "\(path): \(problem)") }
-        _ = SQLiteLibrary.prepare
+        _ = SQLiteLibrary.initializeOnce
         var pointer: OpaquePointer?
         let code = sqlite3_open_v2(
             Self.locator(path, query: access == .immutable ? "immutable=1" : query), &pointer, Self.flags(access), vfs)
@@ -149,7 +149,7 @@ package struct Connection: ~Copyable {
         return bytes
     }
 
-    /// From now on, a read of the file fails unless `admit` returns true for its size. The VFS has to add a `FileLayer`.
+    /// Makes each later read of the file fail unless `admit` returns true for its size. The VFS has to add a `FileLayer`.
     package borrowing func admitReads(by admit: @escaping (_ byteCount: Int) -> Bool) {
         withExtendedLifetime(FileLayer.ReadGate(admit)) {
             _ = sqlite3_file_control(database.pointer, "main", FileLayer.useReadGate, Unmanaged.passUnretained($0).toOpaque())
@@ -172,7 +172,7 @@ package struct Connection: ~Copyable {
     /// Compares the `-shm` with the `-wal`, which another process may be writing. The connection has to be between transactions.
     package borrowing func auditLogIndex() throws(StorageError) -> LogIndexVerdict {
         defer { database.rollBack() }
-        // A wrong index can make an intact file look damaged.
+        // Ignore damage errors here, since a wrong index can make an intact file look damaged.
         do { try execute("BEGIN; PRAGMA schema_version") } catch { if error.kind != .damaged { throw error } }
         var audit = try IndexAudit(database)
         return try audit?.run() ?? .intact
@@ -194,7 +194,7 @@ package struct Connection: ~Copyable {
         try database.check(sqlite3_file_control(database.pointer, "main", SQLITE_FCNTL_PERSIST_WAL, &isOn))
     }
 
-    /// The write-ahead log stays as it is when this connection closes, even if it is the last one.
+    /// Disables the checkpoint on close, so that the write-ahead log stays as it is even if this is the last connection.
     package borrowing func skipCheckpointAtClosing() throws(StorageError) {
         try database.check(decree_sqlite3_db_config(database.pointer, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1))
     }

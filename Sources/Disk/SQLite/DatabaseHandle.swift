@@ -54,7 +54,7 @@ final class DatabaseHandle {
         try run(commitStatement)
     }
 
-    /// A rollback can't fail in a way that leaves the transaction open, so its result does not matter.
+    /// Rolls back any open transaction. The result is ignored, since a rollback can't fail in a way that leaves the transaction open.
     func rollBack() {
         if sqlite3_get_autocommit(pointer) == 0 { sqlite3_exec(pointer, "ROLLBACK", nil, nil, nil) }
     }

@@ -57,7 +57,7 @@ package final class FileLayer {
     private var hasLostCommit: Bool = false
     /// For a database file: the layer of its write-ahead log.
     private var log: FileLayer?
-    /// A database shares both checkers with its log.
+    /// The page checker and the index checker. A database file shares both with its log.
     private var checker: PageChecker?
     private var indexChecker: IndexChecker?
     private var checkpointGuard: CheckpointGuard?
@@ -257,7 +257,7 @@ package final class FileLayer {
 
     private func lock(_ first: Int32, count: Int32, flags: Int32) -> Int32 {
         if first == LogIndex.writeLock, flags & SQLITE_SHM_UNLOCK != 0 { dropUnwrittenFrames() }
-        // A reader takes this lock too, to repair the log's index.
+        // Check `isWritable`, since a read-only connection also takes the write lock, to repair the log's index.
         if first == LogIndex.writeLock, flags & SQLITE_SHM_LOCK != 0, isWritable { checker?.beginTransaction() }
         let isReadLock = first >= LogIndex.firstReadLock && flags & SQLITE_SHM_SHARED != 0
         guard flags & SQLITE_SHM_LOCK != 0 else {
@@ -301,15 +301,15 @@ package final class FileLayer {
     }
 
     private func unmap(deletes: Int32) -> Int32 {
-        // Once the guard is gone, a shell that is still open would checkpoint through a damaged index.
+        // Invalidate a damaged index before the guard goes. Otherwise a `sqlite3` shell that is still open would checkpoint through it.
         if checkpointGuard != nil { _ = invalidateIndexIfDamaged() }
         indexChecker?.willUnmap()
         checkpointGuard?.releaseAll(lockThrough)
         return base.pointee.xShmUnmap(file, deletes)
     }
 
-    /// Maps a region of the index. A read-only region returns a code other than `SQLITE_OK`. It is not checked, since this process could
-    /// not invalidate it.
+    /// Maps a region of the index. A read-only region, whose code is not `SQLITE_OK`, is not checked, since this process could not
+    /// invalidate it.
     private func map(region: Int32, byteCount: Int32, extends: Int32, _ address: UnsafeMutablePointer<UnsafeMutableRawPointer?>?) -> Int32 {
         let code = base.pointee.xShmMap(file, region, byteCount, extends, address)
         if code == SQLITE_OK, let start = address?.pointee { indexChecker?.recordMapping(ofRegion: Int(region), at: start) }

@@ -16,7 +16,7 @@ struct FrameAssembler {
         case fragment
     }
 
-    /// `isDue` says that the bytes belong to a commit, so they and all earlier ones have to reach the file now.
+    /// Receives assembled bytes. `isDue` means that they belong to a commit, so they and all earlier ones must reach the file now.
     typealias Receiver = (Content, UnsafeRawBufferPointer, _ offset: Int, _ isDue: Bool) -> Int32
 
     /// The frames that are not forwarded yet. With current SQLite versions there is at most one.

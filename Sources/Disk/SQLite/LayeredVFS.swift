@@ -17,7 +17,7 @@ package enum LayeredVFS {
     private static var base: UnsafeMutablePointer<sqlite3_vfs>? { sqlite3_vfs_find("unix") }
 
     private static func register(_ name: String, open: Open) -> String? {
-        _ = SQLiteLibrary.prepare
+        _ = SQLiteLibrary.initializeOnce
         guard let base else { return nil }
         let table: UnsafeMutablePointer<sqlite3_vfs> = .allocate(capacity: 1)
         table.initialize(to: base.pointee)

@@ -42,7 +42,7 @@ package final class NonblockingReads {
     }()
 
     package static let isAvailable: Bool = {
-        _ = SQLiteLibrary.prepare
+        _ = SQLiteLibrary.initializeOnce
         guard let unix = sqlite3_vfs_find("unix"), let original else { return false }
         let hook: Read = { NonblockingReads.read($0, into: $1, count: $2, at: $3) }
         return unix.pointee.xSetSystemCall(unix, original.name, unsafeBitCast(hook, to: sqlite3_syscall_ptr.self)) == SQLITE_OK

@@ -29,7 +29,7 @@ package final class PrivateDatabase {
         self.source = source
     }
 
-    /// Runs `body` on such a database. `path` only names it in errors. If `source` throws, that error overrides any result.
+    /// Runs `body` on a database with the pages of `source`. `path` only names it in errors. An error from `source` overrides any result.
     package static func withConnection<Value>(
         path: String, pageCount: Int, source: @escaping Source, _ body: (borrowing Connection) throws(StorageError) -> Value
     ) throws(StorageError) -> Value {
@@ -88,10 +88,10 @@ package final class PrivateDatabase {
 
     private static var base: UnsafeMutablePointer<sqlite3_vfs>? { sqlite3_vfs_find("unix") }
 
-    /// If the registration fails, SQLite refuses this name.
+    /// Registers the VFS on first use, and gives its name. If the registration fails, SQLite refuses to open with that name.
     private static let vfsName: String = {
         let name = "private-pages"
-        _ = SQLiteLibrary.prepare
+        _ = SQLiteLibrary.initializeOnce
         guard let base else { return name }
         let table: UnsafeMutablePointer<sqlite3_vfs> = .allocate(capacity: 1)
         table.initialize(to: base.pointee)

@@ -13,7 +13,7 @@ package enum SQLiteLibrary {
     }
 
     /// One-time setup, which must precede any other use of SQLite in the process.
-    static let prepare: Void = {
+    static let initializeOnce: Void = {
         // Memory statistics use one lock for all connections. Threads that open a thousand files would mostly wait for each other.
         _ = decree_sqlite3_count_no_memory()
         // Each connection would preallocate 20 pages, and never free them.

@@ -104,14 +104,14 @@ package struct Statement: ~Copyable {
 
     package borrowing func isInteger(_ column: Int32) -> Bool { sqlite3_column_type(pointer, column) == SQLITE_INTEGER }
 
-    /// The 64 bits that `bind(_: UInt64)` stored; nil for NULL.
+    /// Reads a column as the unsigned number that `bind(_: UInt64)` stored. Returns nil for NULL.
     package borrowing func optional(_ column: Int32) -> UInt64? { isNull(column) ? nil : unsigned(column) }
 
     package borrowing func integer(_ column: Int32) -> Int64 {
         sqlite3_column_int64(pointer, column)
     }
 
-    /// The 64 bits that `bind(_: UInt64)` stored.
+    /// Reads a column as the unsigned number that `bind(_: UInt64)` stored.
     package borrowing func unsigned(_ column: Int32) -> UInt64 {
         UInt64(bitPattern: integer(column))
     }
@@ -161,7 +161,7 @@ extension UInt64: Parameter {
 }
 
 extension [UInt8]: Parameter {
-    /// SQLite keeps a copy.
+    /// Binds a copy of the bytes.
     package func bind(to statement: borrowing Statement, at index: Int32) throws(StorageError) {
         try span.withUnsafeBytes { (bytes) throws(StorageError) in try statement.bind(bytes, at: index, isCopied: true) }
     }

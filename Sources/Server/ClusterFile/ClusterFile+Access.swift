@@ -24,7 +24,7 @@ extension ClusterFile {
         return settings
     }
 
-    /// `users: |` and a line for each, or `users-file: PATH`. A node checks the lines when it reads its users.
+    /// Reads `users: |` with one line for each user, or `users-file: PATH`. The lines are validated later, when a node loads its users.
     static func users(from fields: inout YAMLFields) throws(ConfigurationProblem) -> UsersSource? {
         if let field = ["users", "users-file"].first(where: fields.isNull) {
             throw fields.problem(field, "has no value: fill it in, or leave the field out")

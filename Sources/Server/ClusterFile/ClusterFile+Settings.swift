@@ -3,10 +3,10 @@ import DecreeShardState
 import DecreeSharding
 
 extension ClusterFile {
-    /// A key and its value must fit into one message between nodes.
+    /// The allowed ranges of `key-bytes` and `value-bytes`. A key and its value must fit into one message between nodes.
     private static let keyBytesLimit = 1...SessionCommand.keyBytesMax
     private static let valueBytesLimit = 1...(64 << 20)
-    /// A follower that misses a handover or two must not need a snapshot, and a log must hold more than one message.
+    /// The allowed log sizes. A log must hold several messages, and spare a follower that misses a handover or two a snapshot.
     private static let logSlotsLimit = 1_000...100_000_000
     private static let logBytesLimit = (16 << 20)...(1 << 40)
     private static let snapshotsLimit = 1...100

@@ -39,7 +39,7 @@ package enum ClusterFile {
         try parse(try FileText.read(path), file: path)
     }
 
-    /// `file` is the name that error messages use.
+    /// Parses and validates a cluster file's text. `file` is the name that error messages use.
     package static func parse(_ text: String, file: String) throws(ConfigurationProblem) -> ClusterDescription {
         do { return try cluster(from: text, file: file) } catch {
             throw InvisibleCharacters(in: text, file: file).addingHint(to: error)
@@ -62,7 +62,7 @@ package enum ClusterFile {
             throw fields.problem("nodes", "every node is drained: remove drained: from a node's line")
         }
         var placement = ReplicaPlacement(nodes.filter { !$0.isDrained })
-        // A name may belong to a node that was removed since.
+        // Ignore unknown names, which may belong to nodes that were removed since.
         let placed: [String: [NodeID]] = try fields.lists("placed").mapValues { names in nodes.filter { names.contains($0.name) }.map(\.id)
         }
         for ids in placed.values { placement.note(ids) }

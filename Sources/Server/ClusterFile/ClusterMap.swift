@@ -2,14 +2,14 @@ import Foundation
 
 /// The cluster's agreed configuration (docs/adr/0018-the-map-is-the-cluster-file-as-rows.md).
 package struct ClusterMap: Codable, Hashable, Sendable {
-    /// Grows with each change of the rows.
+    /// The map's version number. It grows with each change of the rows.
     package var epoch: Int
     package var rows: ClusterRows
     /// Describes a `decree apply` that has not finished.
     package var change: String?
 
-    /// The map's first epoch, which comes from any one node's file. Other nodes' files may differ on purpose, so this epoch changes no
-    /// node.
+    /// The epoch of the first map, which any node may write from its own file. Nodes' files may differ on purpose, so no node adopts this
+    /// map.
     package static let firstEpoch: Int = 1
     package static let conflict: ExitFailure = .configuration(
         "somebody else has changed the map meanwhile: see with decree apply --plan what your file would take back")

@@ -21,7 +21,7 @@ package struct ClusterRows: Hashable, Sendable {
 
     package init(values: [String: String]) { self.values = values }
 
-    /// Requires a text that `ClusterFile.parse` has accepted.
+    /// Converts a cluster file to rows. `ClusterFile.parse` must have accepted the text.
     package init(text: String) {
         values = [:]
         var settings: [(name: String, value: Yams.Node)] = []

@@ -10,7 +10,7 @@ package struct OutputFile: ~Copyable {
     /// Creates `path.part`, and overwrites one that an earlier attempt left. By default, only owner and group can read the file.
     package init(_ path: String, mode: mode_t = 0o640) throws(ExitFailure) {
         self.path = path
-        // An existing file would keep its permissions.
+        // Delete a leftover temporary file first, since it would keep its old permissions.
         if mode & 0o004 == 0 { unlink(path + ".part") }
         descriptor = open(path + ".part", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw Self.failure("make", path + ".part") }

@@ -7,7 +7,7 @@ package struct ParsedFile: Sendable {
     package let cluster: ClusterDescription
     package let rows: ClusterRows
 
-    /// `name` is the one that errors use.
+    /// Parses and validates `text`. `name` is the file name that error messages use.
     package init(text: String, name: String = "the new cluster file") throws(ExitFailure) {
         do { cluster = try ClusterFile.parse(text, file: name) } catch { throw .configuration("\(error)") }
         self.text = text

@@ -2,9 +2,9 @@ import Glibc
 
 /// Reads a password from an environment variable or a file. Errors never show the password.
 package enum Secret {
-    /// The variable with the password of a single node, and with which commands log in.
+    /// The environment variable that holds a single node's password. The command-line tools also log in with it.
     package static let passwordVariable: String = "DECREE_PASSWORD"
-    /// The users of a cluster that has only that password.
+    /// The ACL text for a cluster whose only user is `default`, with the password from `passwordVariable`.
     package static let users = "user default on password-env=\(passwordVariable) ~* &* +@all\n"
     package static let usersField = "users: |\n  " + users
 

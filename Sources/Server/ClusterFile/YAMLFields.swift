@@ -62,7 +62,7 @@ struct YAMLFields {
         return texts
     }
 
-    /// Lists whose names the user chooses. Empty where the field is missing.
+    /// Reads a mapping from user-chosen names to lists. Returns an empty one if the field is missing.
     mutating func lists(_ field: String) throws(ConfigurationProblem) -> [String: [String]] {
         guard var outer = try optionalMapping(field) else { return [:] }
         var lists: [String: [String]] = [:]
@@ -75,7 +75,7 @@ struct YAMLFields {
         return try YAMLFields(value, path: Self.join(path, field), in: source)
     }
 
-    /// Mappings whose names the user chooses, in the file's order. An entry that has `word` instead of fields is nil.
+    /// Reads the mappings under user-chosen names, in the file's order. An entry whose value is just `word` yields nil.
     mutating func mappings(_ field: String, or word: String? = nil) throws(ConfigurationProblem) -> [YAMLFields?] {
         guard let value = take(field) else { throw missing(field) }
         let outer = try YAMLFields(value, path: Self.join(path, field), in: source)

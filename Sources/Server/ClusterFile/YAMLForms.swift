@@ -10,7 +10,7 @@ enum YAMLForms {
     static let mergedMappingsMax = 64
 
     static let negations: Set<String> = ["false", "no", "off", "none"]
-    /// Security fields, for which no value means "unset". An empty value is more likely an unfilled template. Earlier releases also treated
+    /// Security fields, which never count as unset. An empty value is more likely an unfilled template. Earlier releases also treated
     /// `false` as a path, so an upgrade would drop the protection.
     private static let protections: Set<String> = ["tls", "users", "users-file"]
     /// In these fields any word is a value. A node may be named `no`, for example.

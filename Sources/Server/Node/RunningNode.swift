@@ -117,7 +117,7 @@ package final class RunningNode: Sendable {
         following = Task { await follower.run() }
         polling = Task { [runtime] in await MapTable(runtime).watch(beginningWith: configuration.firstMap, found: requests.found) }
         guard control == nil else { return }
-        // An embedded node has no process to stop it when it must not serve, so it stops itself.
+        // An embedded node has no `ProcessControl`. The map follower ends if the node must not serve, and the node then stops itself.
         Task { [weak self, following] in
             await following.value
             await self?.stop()

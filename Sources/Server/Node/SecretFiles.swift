@@ -1,4 +1,4 @@
-// Several modules include the header of `stat`, and the compiler may assign its fields to this one.
+// This import looks unused, but the compiler may attribute the fields of `stat` to it: several modules include their header.
 import CDispatch
 import CoreFoundation
 import DecreeClusterFile

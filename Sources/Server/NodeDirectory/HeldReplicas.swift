@@ -20,13 +20,13 @@ package struct HeldReplicas: Sendable {
     /// Throws if the folder can't be read, since `lost` would then be unreliable.
     package func checkIsReadable() throws(StorageError) { _ = try FileLookup.names(in: folder) }
 
-    /// The held shards whose replica is missing, sorted. For a directory from before release 0.5.0, it falls back on the copy of the map.
+    /// The shards that have a marker but no replica, sorted. For a directory from before release 0.5.0, it uses the map's copy instead.
     package func lost(by nodeName: String?) -> [String] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? placedShards(at: nodeName)
         return names.filter { !$0.contains(".") && !ReplicaPaths.isReplica("\(directory)/\($0)") }.sorted()
     }
 
-    /// Durable on return.
+    /// Creates the shards' markers, durably.
     package func add(_ shards: [String]) throws(StorageError) {
         if !FileLookup.mayExist(folder) {
             for path in [parent, folder] { try files.makeDirectory(path) }
@@ -36,7 +36,7 @@ package struct HeldReplicas: Sendable {
         if !new.isEmpty { try files.syncDirectory(folder) }
     }
 
-    /// Durable on return.
+    /// Deletes the shard's marker, durably.
     package func remove(_ shard: String) throws(StorageError) {
         guard contains(shard) else { return }
         try files.delete("\(folder)/\(shard)")
@@ -49,7 +49,7 @@ package struct HeldReplicas: Sendable {
         guard let cluster, let shard = cluster.shards.first(where: { $0.name == name }), cluster.nodes(of: shard).count == 1 else {
             return cause + "start the node, and run decree replace --endpoint HOST:PORT --node NAME"
         }
-        // An empty replica would not know which keys the shard gave away or received.
+        // Don't suggest starting empty after a split or merge: the new replica would not know which keys the shard gave away or received.
         let hasMovedKeys = cluster.history.stretches.contains { $0.holders.count > 1 && $0.holders.contains(shard.id) }
         return cause + StorageError.rescueAdvice(forReplica: "\(directory)/\(name)")
             + (hasMovedKeys ? "" : " (to recreate the shard without its keys, delete \(folder)/\(name) instead)")

@@ -33,7 +33,7 @@ package struct MapCopy: Codable, Hashable, Sendable {
         return copy
     }
 
-    /// The caller holds the directory's lock.
+    /// Stores the copy durably. The caller must hold the directory's lock.
     package func write(_ directory: String) throws(ExitFailure) {
         let file = try OutputFile(Self.path(directory))
         try file.write(Array((CheckedJSON.adding(to: JSONText.of(self)) + "\n").utf8))

@@ -11,7 +11,7 @@ package enum MapIdentityCopy: Hashable, Sendable {
 
     private static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/identity" }
 
-    /// The file has the number twice, since a changed digit would make every peer refuse this node. A damaged file counts as missing.
+    /// Reads the copy, or returns nil if it is missing or damaged. The number is stored twice: one wrong digit would make all peers refuse.
     package static func read(_ directory: String) -> MapIdentityCopy? {
         let words = (try? FileText.read(path(directory)))?.split(whereSeparator: \.isWhitespace) ?? []
         guard words.count == 2, words[0] == words[1] else { return nil }
@@ -20,7 +20,7 @@ package enum MapIdentityCopy: Hashable, Sendable {
 
     package var number: UInt64? { if case .known(let number) = self { number } else { nil } }
 
-    /// The caller holds the directory's lock.
+    /// Stores the copy durably. The caller must hold the directory's lock.
     package func write(_ directory: String) throws(ExitFailure) {
         let word = number.map { String($0, radix: 16) } ?? Self.awaitsNewText
         try OutputFile.write("\(word) \(word)\n", to: Self.path(directory))

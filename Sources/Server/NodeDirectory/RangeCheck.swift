@@ -20,8 +20,8 @@ package struct RangeCheck {
         stretches = cluster.history.stretches
     }
 
-    /// Throws if the file contradicts the stored keys. Only warns about keys that an earlier release already hid, if no other file would
-    /// make all keys visible.
+    /// Throws if the cluster file contradicts the stored keys. Returns warnings instead for keys that an earlier release already hid, if no
+    /// cluster file could make all keys visible.
     package func run() throws(StorageError) -> [String] {
         var warnings: [String] = []
         for shard in cluster.shards {
@@ -87,7 +87,7 @@ package struct RangeCheck {
 
     private func hasOwned(_ keys: KeyBounds, _ shard: ShardDescription, _ transfers: KeyTransfers) -> Bool {
         guard let own = transfers.incoming else { return shard.source == nil }
-        // A first range may have been narrowed since.
+        // Accept any keys for an initial range, which may have been narrowed since the transfer.
         return own.stage >= .handedOver && (own.isFirstRange || transfers.hasReceived(keys))
     }
 

@@ -6,7 +6,7 @@ import Foundation
 
 /// Finds the replicas in a node's directory.
 package enum ReplicaPaths {
-    /// The map's replica. It is one level deeper than the shards, so that no program or script mistakes it for one of them.
+    /// The folder of the map's replica. It is one level deeper than the shards, so that no program or script mistakes it for a shard.
     package static let mapFolder = ClusterDescription.mapName + "/replica"
 
     package static let setAsidePrefix = "set-aside."
@@ -16,7 +16,7 @@ package enum ReplicaPaths {
     /// Whether the directory may have replicas from both before and after a recovery.
     package static func hasUnfinishedRecovery(_ directory: String) -> Bool { FileLookup.mayExist("\(directory)/\(readyRecoveryFolder)") }
 
-    /// The folders of the replicas that the node has set aside, oldest first. Each is laid out like a node's directory.
+    /// The folders that hold quarantined replicas, oldest first. Each is laid out like a node's directory.
     package static func setAside(in directory: String) -> [String] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         return names.filter { $0.hasPrefix(setAsidePrefix) }.sorted().map { "\(directory)/\($0)" }
@@ -33,9 +33,9 @@ package enum ReplicaPaths {
             (try? hasReplicaFiles("\(directory)/\(name)")) ?? (isNode && !name.contains(".") && name != "lost+found")
         }.map { "\(directory)/\($0)" }
         guard !paths.isEmpty else {
-            if let lost = HeldReplicas(in: directory).lost(by: nil).first {
+            if let missing = HeldReplicas(in: directory).lost(by: nil).first {
                 throw .inputOutput(
-                    "\(directory)/\(lost) is missing or empty, and has held a replica: put it back, or use another node or a backup")
+                    "\(directory)/\(missing) is missing or empty, and has held a replica: put it back, or use another node or a backup")
             }
             let node = names.sorted().map { "\(directory)/\($0)" }.first { access($0 + "/LOCK", F_OK) == 0 }
             throw .inputOutput("\(directory) holds no replica: name a node's directory" + (node.map { ", such as \($0)" } ?? ""))

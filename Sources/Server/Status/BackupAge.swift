@@ -1,4 +1,4 @@
-/// The age of a backup: how old the writes that it lacks may be. One node's clock dated the backup, and another's may compute the age.
+/// A backup's age: the time since the last write that it surely has. The clock that dated it may differ from the one that computes the age.
 package struct BackupAge: Hashable, Sendable {
     /// The largest difference between correct clocks.
     private static let skewMillisecondsMax: UInt64 = 60_000

@@ -28,12 +28,12 @@ package struct ClusterDiagnosis {
     }
 
     private let status: ClusterStatus
-    /// In the order in which they were found.
+    /// The distinct symptoms, in the order in which they were found.
     private var symptoms: [Symptom] = []
-    private var shards: [Symptom: [String]] = [:]
+    private var shardsBySymptom: [Symptom: [String]] = [:]
     /// The shards that have lost most of their voters.
     package private(set) var withoutMajority: [String] = []
-    /// The lost voters of those shards.
+    /// The lost voters of the shards in `withoutMajority`.
     private var missing: Set<String> = []
     /// Whether a shard has two histories. Nodes then refuse each other and have different maps, which is not reported separately.
     private var hasTwoHistories: Bool = false
@@ -75,8 +75,8 @@ package struct ClusterDiagnosis {
 
     private mutating func examine(_ name: String, _ row: ClusterStatus) {
         func note(_ symptom: Symptom) {
-            if shards[symptom] == nil { symptoms.append(symptom) }
-            shards[symptom, default: []].append(name)
+            if shardsBySymptom[symptom] == nil { symptoms.append(symptom) }
+            shardsBySymptom[symptom, default: []].append(name)
         }
         let all: [(node: Int, replica: StatusDocument.Shard)] = row.nodes.enumerated().compactMap { index, node in
             node.status?.shards.first.flatMap { $0.hasReplica ? (index, $0) : nil }
@@ -94,14 +94,14 @@ package struct ClusterDiagnosis {
                 row.nodes[node].status?.peers.contains { $0.node == replica.leader && $0.path != "down" && !row.answers($0.node) } ?? false
             }
         let voters = all.map(\.replica).max { $0.configuration < $1.configuration }?.voters ?? row.newestShards.first?.nodes ?? []
-        // A replica that checks its table comes back by itself.
+        // Don't count a replica that is checking its table as absent, since it comes back by itself.
         let checking = row.nodes.filter { $0.status?.shards.first?.isCheckingTable == true }.map(\.name)
         let absent: [String] = voters.filter {
             !checking.contains($0) && !["leader", "follower"].contains(row.replica(of: name, on: $0)?.role)
         }
         let hung = voters.filter { !absent.contains($0) && row.replica(of: name, on: $0)?.isDiskHung == true }
         let isStalled = all.contains { $0.replica.stall != nil }
-        // Such a node already reports what to do about the damage. Recovering the majority would have nothing to recover from.
+        // If all voters are stopped by damage, skip the lost-majority advice: they report the damage, and there is nothing to recover from.
         let hasOnlyStoppedVoters = !voters.isEmpty && voters.allSatisfy { row.replica(of: name, on: $0)?.stoppedByDamage != nil }
         let isLost = !isLed && !hasOnlyStoppedVoters && !absent.isEmpty && absent.count * 2 >= voters.count
         if leader == nil, let waiting = all.first(where: { $0.replica.role == "unborn" }), !isLost || absent.count == voters.count {
@@ -142,7 +142,7 @@ package struct ClusterDiagnosis {
             if let stall = replica.stall { note(.stall(node: node, stall, stopsShard: !isLed || replica.role == "leader")) }
             if let reader = replica.longReader, replica.stall == nil { note(.longReader(node: node, reader)) }
             if replica.isTableStuck { note(.stuckTable(node: node, stopsShard: !isLed || replica.role == "leader")) }
-            // A replacement needs a majority.
+            // Skip the advice to replace a replica if the majority is lost, since a replacement needs one.
             guard !isLost else { continue }
             if let text = replica.olderCopy {
                 note(.olderCopy(node: node, text))
@@ -180,8 +180,8 @@ package struct ClusterDiagnosis {
     }
 
     private func finding(of symptom: Symptom) -> ClusterFinding {
-        let names = NameList.text(shards[symptom] ?? [])
-        let isOne = shards[symptom]?.count == 1
+        let names = NameList.text(shardsBySymptom[symptom] ?? [])
+        let isOne = shardsBySymptom[symptom]?.count == 1
         let (has, its, replica): (String, String, String) = isOne ? ("has", "its", "replica") : ("have", "their", "replicas")
         func verb(_ word: String) -> String { isOne ? word + (word == "do" ? "es" : "s") : word }
         func name(_ node: Int) -> String { Self.name(of: status.nodes[node]) }
@@ -196,7 +196,7 @@ package struct ClusterDiagnosis {
             case .cannotBegin(let reason):
                 (
                     .failure, "\(names) can't begin: \(reason).",
-                    Self.rebootstrapAdvice(isOfAll: shards[symptom]?.count == status.shardNames.count)
+                    Self.rebootstrapAdvice(isOfAll: shardsBySymptom[symptom]?.count == status.shardNames.count)
                 )
             case .twoOrigins:
                 (

@@ -29,7 +29,7 @@ extension ClusterFinding {
     /// The latency from which commands count as slow. A second is long even between continents.
     private static let slowMilliseconds = 1000.0
 
-    /// Nil unless the node's disk is slow, or hangs.
+    /// A finding that the node's disk is slow or hangs. Nil if it is healthy.
     static func slowDisk(of node: String, _ status: StatusDocument) -> ClusterFinding? {
         let replicas = (status.shards + [status.map?.replica].compactMap(\.self)).filter(\.hasSlowDisk)
         let hang = replicas.filter(\.isDiskHung).compactMap(\.unsyncedMilliseconds).max()
@@ -41,7 +41,7 @@ extension ClusterFinding {
                 "Look at the device of its data directory, and at what else writes there. Nodes with faster disks lead until it recovers.")
     }
 
-    /// Nil unless the node has reached 90 % of its client limit.
+    /// A finding that the node has reached 90 % of its client limit. Nil if it has not.
     static func manyClients(at node: String, _ status: StatusDocument) -> ClusterFinding? {
         guard let limit = status.clientsMax, status.clients >= limit - limit / 10 else { return nil }
         // `clients` may exceed the limit, since it includes tools that connected beyond it.
@@ -51,7 +51,7 @@ extension ClusterFinding {
     }
 
     /// A finding about slow commands, given each datacenter's 99th percentile of latency. Nil if they are fast enough.
-    package static func slowness(_ traffic: [(datacenter: String, p99Milliseconds: Double?)]) -> ClusterFinding? {
+    package static func slowCommands(_ traffic: [(datacenter: String, p99Milliseconds: Double?)]) -> ClusterFinding? {
         let slow = traffic.filter { ($0.p99Milliseconds ?? 0) >= slowMilliseconds }
         guard !slow.isEmpty else { return nil }
         return ClusterFinding(

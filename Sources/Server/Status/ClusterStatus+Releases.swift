@@ -9,6 +9,6 @@ extension StatusDocument {
 }
 
 extension ClusterStatus {
-    /// The refusal of the first node that answers with too old a release, if there is one.
+    /// The error message for the first node whose release is too old, or nil if there is none.
     package var releaseRefusal: String? { nodes.lazy.compactMap { $0.status?.releaseRefusal }.first }
 }

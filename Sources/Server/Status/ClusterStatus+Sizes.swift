@@ -19,7 +19,7 @@ extension ClusterStatus {
         return replicas.max { $0.appliedUpTo < $1.appliedUpTo }.map { ShardSize(keyCount: $0.keyCount ?? 0, byteCount: $0.tableBytes ?? 0) }
     }
 
-    /// Short lines about the whole cluster. Empty before release 0.3.0.
+    /// Summary lines: the cluster's total size, and the age of its newest backup. Empty before release 0.3.0.
     package var totals: [String] {
         let sizes = shardNames.enumerated().compactMap { row($0).size(of: $1) }
         guard !sizes.isEmpty else { return [] }

@@ -25,7 +25,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     }
 
     package var cluster: String
-    /// In the cluster file's order.
+    /// Each node's answer, in the cluster file's order.
     package var nodes: [Answer]
 
     package init(cluster: String, nodes: [Answer]) {
@@ -72,13 +72,13 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     /// The node that leads the shard. If two replicas both claim to lead, the one with the higher ballot wins.
     package func leader(of shard: String) -> String? {
         let leaders = nodes.filter { replica(of: shard, on: $0.name)?.role == "leader" }
-        return leaders.max { round($0.name, shard) < round($1.name, shard) }?.name
+        return leaders.max { promisedRound($0.name, shard) < promisedRound($1.name, shard) }?.name
     }
 
-    private func round(_ node: String, _ shard: String) -> UInt64 { replica(of: shard, on: node)?.promised.round ?? 0 }
+    private func promisedRound(_ node: String, _ shard: String) -> UInt64 { replica(of: shard, on: node)?.promised.round ?? 0 }
 
-    /// The shard's nodes, grouped by the genesis of their replicas. A restore or a recovery starts a new history under the same name.
-    /// Where the geneses agree, all nodes are grouped by the map's identity, since a former cluster's node may share no shard with others.
+    /// Groups the shard's nodes by genesis checksum, which changes with a restore or a recovery. If those agree, it groups all nodes by the
+    /// map's identity instead, since a node of a former cluster may share no shard with the others.
     package func histories(of shard: String) -> [[String]] {
         let byGenesis = nodeNames { replica(of: shard, on: $0.name)?.genesis }
         let byIdentity = nodeNames { $0.status?.map?.identity }
@@ -107,7 +107,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         let name = newestShards[ordinal].name
         for index in row.nodes.indices {
             guard let shards = nodes[index].status?.shards else { continue }
-            // A node that is behind the map has other shards.
+            // A node with an outdated map may have the shard at another index.
             let isAtOrdinal = shards.indices.contains(ordinal) && shards[ordinal].name == name
             row.nodes[index].status?.shards = isAtOrdinal ? [shards[ordinal]] : shards.filter { $0.name == name }
         }

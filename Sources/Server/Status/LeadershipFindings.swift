@@ -40,7 +40,7 @@ struct LeadershipFindings {
     private var longTimeouts: ClusterFinding? {
         guard let factor = replicas.compactMap(\.shard.timeoutFactor).max() else { return nil }
         let nodes = Set(replicas.filter { $0.shard.timeoutFactor != nil }.map(\.node)).sorted()
-        // An overloaded leader that could not hand over stays leader, although a healthy node would serve its clients better.
+        // Warn if an overloaded leader could not hand over, although a healthy node would serve its clients better.
         let hasLateLeader = replicas.contains { $0.shard.role == "leader" && $0.shard.timeoutFactor ?? 1 >= Self.overloadedTimeoutFactor }
         let isStarving = hasLateLeader && Set(replicas.map(\.node)).count > 2 * nodes.count
         return ClusterFinding(

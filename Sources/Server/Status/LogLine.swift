@@ -13,7 +13,7 @@ package struct LogSettings: Hashable, Sendable {
         case json
     }
 
-    /// Ascending. An event below the chosen level is left out.
+    /// The log levels, from least to most severe. An event below the chosen level is left out.
     package enum Level: String, Hashable, Sendable, CaseIterable { case notice, warning, error }
 
     package let form: Form
@@ -61,6 +61,6 @@ package enum LogLine {
         return (try? encoder.encode(text)).map { PrintableText.json(String(decoding: $0, as: UTF8.self)) } ?? "\"\""
     }
 
-    /// ISO 8601 in UTC, with milliseconds.
+    /// The current time in ISO 8601, in UTC with milliseconds.
     package static func time() -> String { Date().formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true)) }
 }

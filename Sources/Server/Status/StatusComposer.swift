@@ -11,7 +11,7 @@ import Foundation
 package struct StatusComposer {
     /// What a node knows of one group.
     package struct Group {
-        /// Nil without a replica.
+        /// Nil if the node has no replica of the group.
         let report: ShardReport?
         let remoteLeader: NodeID?
         let fileBytes: UInt64?

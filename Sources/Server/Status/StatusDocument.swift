@@ -18,18 +18,18 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var clientsMax: Int?
     /// Every node of the cluster file, in its order.
     package var nodes: [Member]
-    /// Ascending by key range.
+    /// The cluster's shards, in key order.
     package var shards: [Shard]
-    /// Every other node.
+    /// The connection to each other node.
     package var peers: [Peer]
     package var transport: Transport
-    /// Nil from release 0.1.0.
+    /// The node's view of the cluster map. Nil if the node runs release 0.1.0.
     package var map: Map?
-    /// The time since the last write that the newest backup certainly has was acknowledged. Nil if this node knows of no backup.
+    /// The age of the last acknowledged write that the newest backup surely has. Nil if this node knows of no backup.
     package var backupAgeSeconds: Int64?
     /// How often this process closed a replica to check or rebuild its table.
     package var tableFailures: Int?
-    /// Nil without TLS.
+    /// When the node's certificates expire. Nil without TLS.
     package var certificate: Certificate?
     /// True with `replace: automatic`. Nil otherwise.
     package var replacesAutomatically: Bool?
@@ -101,7 +101,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var waitingFor: [String]
         package var holdsLease: Bool
         package var isHandingOver: Bool
-        /// Whether the node's heartbeats replace those of this group; nil from release 0.1.0, and without a replica.
+        /// Whether the group is idle, and relies on node-level heartbeats. Nil without a replica, or if the node runs release 0.1.0.
         package var isQuiescent: Bool?
         /// An upper bound on how stale this table is, or nil if there is none.
         package var stalenessMilliseconds: Double?
@@ -109,13 +109,13 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var members: [GroupMember]?
         /// True while an earlier configuration still governs open slots. Until then, its majority is needed too.
         package var isConfigurationPending: Bool?
-        /// The log holds no slots up to here, or soon will not.
+        /// The log is compacted up to this slot, or soon will be.
         package var compactedUpTo: UInt64?
         /// False if this node's disk has less free space than its reserve.
         package var hasRoom: Bool?
         /// Set while this replica waits for a peer's snapshot, or receives it.
         package var fetching: Fetching?
-        /// The last snapshot that was made or named here since the process started.
+        /// The newest snapshot that this replica has reported since the process started.
         package var snapshot: Snapshot?
         /// Set if the disk lacked the space to make or receive a snapshot in the last 30 s.
         package var snapshotLacks: Shortage?
@@ -308,7 +308,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var streamFramesReceived: UInt64
         package var streamBytesSent: UInt64
         package var streamBytesReceived: UInt64
-        /// What arrived and was rejected, by reason.
+        /// The counts of received messages that were rejected, by reason.
         package var dropped: [String: UInt64]
         package var queueDropped: UInt64
         package var oversizeDropped: UInt64
@@ -318,7 +318,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
 }
 
 extension StatusDocument.Shard {
-    /// The role where a node has no replica of the shard.
+    /// The value of `role` if the node has no replica of the shard.
     package static let withoutReplica = "none"
 
     package var hasReplica: Bool { role != Self.withoutReplica }
@@ -326,7 +326,7 @@ extension StatusDocument.Shard {
     package var nonDefaultReads: String? { reads == ReadMode.lease.rawValue ? nil : reads }
     package var hasKeys: Bool { hasReplica && isWitness != true }
 
-    /// Whether `replica` on `node` is new, and does not know yet that this group has another incarnation as its member there.
+    /// Whether `node` has lost its member of this group: `replica` there is still bootstrapping, and the group lists another incarnation.
     func hasLostMember(on node: String, to replica: StatusDocument.Shard) -> Bool {
         replica.role == "unborn" && members?.contains { $0.node == node && $0.incarnation != replica.incarnation } == true
     }

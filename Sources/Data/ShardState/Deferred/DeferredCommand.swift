@@ -74,7 +74,7 @@ struct DeferredCommand: Sendable {
     /// The key of a command that only adds elements.
     var grownKey: Key? { if case .write(let write) = command.mutation, write.operation.onlyAdds { write.firstKey } else { nil } }
 
-    /// Whether it may create or delete keys between steps. Any other command creates its key in its first or last step, and then keeps it.
+    /// Whether the command may create or delete keys between steps. Others create their key in the first or last step, and keep it.
     var changesKeysBetweenSteps: Bool { if case .transaction = command.mutation { true } else { readWriteSet.writesSeveralKeys } }
 }
 

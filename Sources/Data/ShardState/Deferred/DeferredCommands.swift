@@ -18,7 +18,7 @@ package struct DeferredCommands: Sendable {
 
     private enum Part: UInt64 { case command, progress, outcome, ofShard }
 
-    /// Records that belong to the shard rather than to a command use the part `ofShard`.
+    /// The ids of the two records that belong to the whole shard (`ofShard`), and not to one command.
     private static let clockOffsetID: UInt64 = 3
     private static let longArrivalsID: UInt64 = 7
 
@@ -28,16 +28,16 @@ package struct DeferredCommands: Sendable {
 
     /// The commands that have started. No two of them overlap.
     private var running: [DeferredCommand] = []
-    /// Ascending by slot.
+    /// The commands that have not started, sorted by slot.
     private var waiting: [DeferredCommand] = []
     private var waitingKeys = ReadWriteSet()
-    /// Derived from `waiting` and the locks, so the table does not store it.
+    /// The waiting commands that locks block. Derived from `waiting` and the locks, so the table does not store it.
     private var lockWaiters = LockWaiters()
     private var byteCount: Int = 0
     /// Whether a waiting command may be able to start. While it is false, `beginWaiting` skips its scan.
     private var mayStartWaiting: Bool = false
     var outcomes = DeferredOutcomes()
-    /// Nil unless a long command arrived recently.
+    /// Limits the work of long commands that arrive in a burst. Nil unless one arrived recently.
     var longArrivals: LongArrivals?
     /// The shard's parts of cross-shard transactions. Commands wait for their locks as they do for running commands.
     package internal(set) var parts = TransactionParts()
@@ -150,7 +150,7 @@ package struct DeferredCommands: Sendable {
 
     /// Which deferred commands a read has to wait for.
     package enum Wait: Sendable {
-        /// Those that may change its answer.
+        /// Wait for all deferred commands that may change the read's answer.
         case writers
         /// Only writers that have already started. The answer then does not correspond to any single slot.
         case runningWriters
@@ -165,7 +165,7 @@ package struct DeferredCommands: Sendable {
             return (parts + [.modifiedSlots(keys: transaction.conditions.map(\.key))]).contains { lock($0, for: wait) }
         case .rows(let keys): return keys.contains(where: write)
         case .keySet: return true
-        // A split may copy any state, since it also follows the later changes.
+        // A split's scan never waits: it may copy any intermediate state, since it also follows the later changes.
         case .scan(_, _, _, _, in: nil): return false
         case .scan(_, _, _, _, let database?), .randomKey(_, let database): return mayChangeKeySet(of: database, wait)
         case .count: return mayChangeKeySet(of: .first, wait)
@@ -199,7 +199,7 @@ package struct DeferredCommands: Sendable {
         return [running, waiting].joined().contains { $0.readWriteSet.writes(in: database) && $0.grownKey.map(growing.contains) != true }
     }
 
-    // MARK: Turns
+    // MARK: Scheduling
 
     mutating func countLongArrival(at stamp: UInt64) {
         if longArrivals == nil { longArrivals = LongArrivals(windowStart: stamp) }

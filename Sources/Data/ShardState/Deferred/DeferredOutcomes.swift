@@ -20,7 +20,7 @@ struct DeferredOutcomes: Sendable {
     /// How long an outcome is kept. A node polls once a second.
     private static let millisecondsMax: UInt64 = 60_000
 
-    /// Ascending by stamp, and then by slot.
+    /// The outcomes, sorted by stamp, and then by slot.
     private(set) var all: [Kept] = []
 
     var isEmpty: Bool { all.isEmpty }

@@ -11,9 +11,9 @@ package enum KeyScope: Sendable {
         switch mutation {
         case .write, .shared, .transaction, .removeExpired, .watchAbsent:
             self = mutation.isFlush ? .everything : .keys(ReadWriteSet(.mutation(mutation)).writes)
-        // A prepare also locks against readers a key that it only read, if the key has a TTL.
+        // Include the keys that are only read: a prepare locks such a key exclusively if it has a TTL.
         case .twoPhase(let step): self.init(usedBy: step.readWriteSet)
-        // The commands that these act on already have their keys locked in the table, or named by an earlier entry.
+        // A step or cancel acts only on commands whose keys are already locked in the table, or named by an earlier entry.
         case .step, .cancel: self = .keys([])
         case .openSession, .keepSession, .compareTables, .compareRows: self = .keys([])
         case .procedure, .changeLibraries, .transfer, .resetClock: self = .everything

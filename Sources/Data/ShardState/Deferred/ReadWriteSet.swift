@@ -23,8 +23,8 @@ package struct ReadWriteSet: Hashable, Sendable {
     }
 
     private static let allDatabases: UInt32 = .max
-    /// A pseudo-database bit for collections that have no key yet. `RESTORE` builds one without reading a key. So a flush could find all
-    /// databases but its own empty, and remove all elements.
+    /// A pseudo-database bit for collections that have no key yet. `RESTORE` builds one without reading a key. Without this bit, a flush
+    /// could find all other databases empty, and delete all elements, including that collection's.
     private static let drafts: UInt32 = 1 << UInt32(Database.count)
 
     package init() {}
@@ -113,13 +113,13 @@ package struct ReadWriteSet: Hashable, Sendable {
 
     package func overlaps(_ other: ReadWriteSet) -> Bool { changes(other) || other.changes(self) }
 
-    /// Whether it may read a key that `other` reads.
+    /// Whether this set and `other` may read the same key.
     package func shares(_ other: ReadWriteSet) -> Bool {
         wholeDatabases.read & (other.wholeDatabases.read | other.databases.read) != 0 || databases.read & other.wholeDatabases.read != 0
             || !reads.isDisjoint(with: other.reads)
     }
 
-    /// Whether it may write something that `other` reads or writes.
+    /// Whether this set may write a key that `other` reads or writes.
     private func changes(_ other: ReadWriteSet) -> Bool {
         if flushedDatabases & other.wholeDatabases.read != 0 { return true }
         let used = other.wholeDatabases.read | other.wholeDatabases.written
@@ -140,12 +140,11 @@ package struct ReadWriteSet: Hashable, Sendable {
             || reads.contains(where: range.contains)
     }
 
-    /// Whether it may write a key of `database`, or of any database if that is nil.
+    /// Whether this set may write a key of `database`, or of any database if that is nil.
     func writes(in database: Database?) -> Bool {
         (databases.written | wholeDatabases.written | flushedDatabases) & (database.map(Self.bit) ?? .max) != 0
     }
 
-    /// Whether it may change more than one key.
     var writesSeveralKeys: Bool { writes.count > 1 || wholeDatabases.written | flushedDatabases != 0 }
 }
 

@@ -1,10 +1,10 @@
 import DecreeCommands
 import DecreeRows
 
-/// One open session.
+/// One node's session with a shard: its expiry, and the outcomes that it keeps for retries.
 package struct Session: Hashable, Sendable {
     package let id: SessionID
-    /// In milliseconds of the log's stamps. 0 once the session is closed.
+    /// How long the session may stay idle, in milliseconds of the log's stamps. 0 once the session is closed.
     package private(set) var timeToLive: UInt64
     /// The stamp of the session's latest command or, once the session is closed, of its expiry. It never decreases.
     package private(set) var lastStamp: UInt64

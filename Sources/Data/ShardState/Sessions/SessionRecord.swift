@@ -1,7 +1,7 @@
 /// A session as the table stores it, in one row.
 package struct SessionRecord: Hashable, Sendable {
     package let id: SessionID
-    /// In milliseconds of the log's stamps.
+    /// How long the session may stay idle, in milliseconds of the log's stamps.
     package let timeToLive: UInt64
     /// The stamp of the session's latest command.
     package let lastStamp: UInt64
@@ -23,7 +23,7 @@ package struct SessionRecord: Hashable, Sendable {
 package struct SessionChanges: Hashable, Sendable {
     /// Sessions that were opened or renewed, ascending by id.
     package let changed: [SessionRecord]
-    /// Ascending. Some of them may never have been written.
+    /// The removed sessions, sorted by id. Some of them may never have been written.
     package let removed: [SessionID]
 
     package var isEmpty: Bool { changed.isEmpty && removed.isEmpty }

@@ -9,7 +9,7 @@ package import DecreeRows
 package struct Sessions: Sendable {
     /// The largest distance between a sequence and its session's `KeptOutcomes.base`.
     package static let outcomesMax = 8192
-    /// A session that keeps this many bytes of outcomes applies nothing more. The last outcome may exceed the limit.
+    /// The limit on one session's kept outcomes. At the limit, the session refuses new commands. The last outcome may exceed it.
     package static let outcomeBytesMax = 16 << 20
     /// The maximum number of open sessions. Each node process opens up to three, and they are not closed when it exits.
     package static let sessionsMax = 1024
@@ -19,7 +19,7 @@ package struct Sessions: Sendable {
     /// writes.
     private static let keptReadBytesMax: (each: Int, all: Int) = (256 << 10, outcomeBytesMax / 4)
 
-    /// Ascending by id.
+    /// The sessions, sorted by id.
     private var entries: [Entry] = []
     /// Sessions that are no longer open, and that `takeChanges` has not returned yet. Ascending.
     private var removed: [SessionID] = []
@@ -46,10 +46,10 @@ package struct Sessions: Sendable {
 
     package var isEmpty: Bool { entries.isEmpty }
 
-    /// Ascending by id.
+    /// The sessions as the table stores them, sorted by id.
     package var records: [SessionRecord] { entries.map(\.session.record) }
 
-    /// Nil if the session is not open. An expired session stays open until another one opens.
+    /// Returns the session, or nil if it is not open. An expired session stays open until another one opens.
     package func session(_ id: SessionID) -> Session? {
         let index = firstIndex(notBelow: id)
         guard index < entries.count, entries[index].session.id == id, !entries[index].session.isClosed else { return nil }
@@ -84,7 +84,7 @@ package struct Sessions: Sendable {
         var kept = outcome
         if command.isPipelinedRead {
             let remaining = min(Self.keptReadBytesMax.each, Self.keptReadBytesMax.all - entries[index].session.kept.byteCount)
-            // Later writes may have been applied by the time of a retry, so the retry must not read again.
+            // Keep an error in place of an oversized answer. A retry must not read again, since later writes may have been applied by then.
             if outcome.byteCount > remaining { kept = .failed(.alreadyAnswered) }
         }
         entries[index].session.keep(kept, for: command.sequence)

@@ -14,7 +14,7 @@ struct SharedRun {
     private(set) var progress: CommandProgress
     private(set) var workLeft: Int
 
-    /// `slot` is the entry's own. `workLeft` limits only the removal of expired fields, and new TTLs of long strings.
+    /// `slot` is the shared entry's slot. `workLeft` limits only the work of removing expired fields, and of setting TTLs on long strings.
     init(_ shared: SharedWrites, of command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, workLeft: Int) {
         if progress.outcomes.isEmpty { progress.outcomes = Array(repeating: .failed(.deferred), count: shared.writes.count) }
         self.shared = shared
@@ -51,7 +51,7 @@ struct SharedRun {
             let isRefused = outcome.isRefusal
             progress.outcomes[index] = outcome
             workLeft -= 2 * Work.lookUp + Work.write
-            // A later write may delete the key again.
+            // Drop the absent-key versions after each write, since a later write may delete the key again.
             try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)
             try report(.wrote(.write(write), slot: slot, isLast: true, isRefused: isRefused), &rows)
         }

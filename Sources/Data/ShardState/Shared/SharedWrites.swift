@@ -16,7 +16,7 @@ import DecreeRows
 /// The ledger's view `log_payloads` reads this form.
 package struct SharedWrites: Sendable {
     package static let countMax = 64
-    /// The work of these writes is proportional to their operands, so this also bounds the time to apply an entry.
+    /// The size limit of a shared entry. The writes' work is proportional to their size, so this also bounds the time to apply it.
     package static let bytesMax = 20 << 10
     private static let writeBytesMax = 2 << 10
 

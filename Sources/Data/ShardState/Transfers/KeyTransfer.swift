@@ -13,7 +13,7 @@ package struct KeyTransfer: Hashable, Sendable {
         case mergeFrom(UInt32)
     }
 
-    /// The numbers are part of the disk format.
+    /// How far a transfer has come. The raw values are part of the disk format.
     package enum Stage: UInt8, Hashable, Sendable {
         /// The keys stay where they are: an operator cancelled a split for good, or a flush invalidated one attempt of a merge.
         case calledOff = 0
@@ -35,7 +35,7 @@ package struct KeyTransfer: Hashable, Sendable {
     package internal(set) var stage: Stage
     /// For incoming keys, how many slots the source shard had used. See `KeyTransfers.modifiedSlot`.
     package internal(set) var slotsBefore: UInt64
-    /// Empty for a split below feature level 8.
+    /// The counts of the moving rows. Empty for a split below feature level 8.
     package internal(set) var copy: Copy
 
     package init(_ link: Link, keys: KeyBounds, attempt: UInt64, stage: Stage, slotsBefore: UInt64 = 0, copy: Copy = Copy()) {

@@ -149,7 +149,7 @@ extension KeyTransfers {
         case .collection(let key, let source, let expiresAt, let isNew, let former):
             let slot = storedSlot(former: former, own: slot)
             if isNew { _ = try rows.remove(key) }
-            guard var collection = isNew ? Collection(kind: source.kind, id: rows.nextCollection) : try existing(key, rows) else {
+            guard var collection = isNew ? Collection(kind: source.kind, id: rows.nextCollection) : try existingCollection(key, rows) else {
                 return false
             }
             collection.count = source.count
@@ -157,7 +157,7 @@ extension KeyTransfers {
             collection.order = source.order
             try rows.put(key, collection, expiry: expiresAt.map { .at($0) } ?? .never, slot: slot)
         case .elements(let key, let changes):
-            guard var collection = try existing(key, rows) else { return false }
+            guard var collection = try existingCollection(key, rows) else { return false }
             for change in changes { try rows.change(change.subkey, to: change.value, in: &collection) }
             // Keep the key's modified slot. Changing elements also changes the key's row, and the source shard resends that row.
             try rows.put(key, collection, expiry: .unchanged, slot: try rows.state(of: key)?.modifiedSlot ?? slot)
@@ -165,7 +165,7 @@ extension KeyTransfers {
         return true
     }
 
-    private static func existing(_ key: [UInt8], _ rows: some Rows) throws -> Collection? {
+    private static func existingCollection(_ key: [UInt8], _ rows: some Rows) throws -> Collection? {
         try rows.state(of: key)?.kind == nil ? nil : rows.collection(of: key)
     }
 }

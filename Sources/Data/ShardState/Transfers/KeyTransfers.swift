@@ -7,7 +7,7 @@ package import DecreeRows
 /// A key never returns to a shard that it has left. So a shard serves the keys that have arrived and have not left, and the order of the
 /// transfers does not matter.
 package struct KeyTransfers: Hashable, Sendable {
-    /// Ascending by link.
+    /// The transfers, sorted by link.
     package let all: [KeyTransfer]
     /// Whether the shard serves every key, as most shards of small clusters do. A command's keys then need no check.
     let servesAll: Bool
@@ -77,13 +77,13 @@ package struct KeyTransfers: Hashable, Sendable {
         hasReceived(key) && !all.contains { $0.hasLeft && $0.stage >= .handedOver && $0.keys.contains(key) }
     }
 
-    /// Counts only the keys that the shard serves.
+    /// Returns one count of the database, such as its number of keys, for only the keys that the shard serves.
     func size(_ column: KeyTransfer.Copy.Column, in database: Database, of rows: some ReadableRows) throws -> Int64 {
         guard !isArriving, merge?.stage ?? .copying < .handedOver else { return 0 }
         var size = KeyTransfer.Copy.size(column, in: database, of: rows)
         for transfer in all where !transfer.hasArrived && transfer.copy.size(column, in: database) > 0 {
             let copy = transfer.copy
-            // A merge that is still copying has its rows: a flush would have cancelled it.
+            // The rows of a merge that is still copying surely exist, since a flush would have cancelled the merge.
             let hasRows = try transfer.stage == .copying || copy.isComplete && !copy.isFlushed(in: database, of: rows)
             if hasRows { size -= min(size, copy.size(column, in: database)) }
         }
@@ -111,7 +111,7 @@ package struct KeyTransfers: Hashable, Sendable {
 
     private var bounds: [Key] { all.map(\.keys.lower) + all.compactMap(\.keys.upper) }
 
-    /// False while keys are arriving or being handed over, since they must not change until the receiver has them.
+    /// Whether a flush may run. Not while keys are arriving or being handed over, since they must not change until the receiver has them.
     private var allowsFlush: Bool { !isArriving && !all.contains { $0.stage == .handingOver } }
 
     /// Whether keys are being copied to this shard, or from it.

@@ -30,7 +30,7 @@ package enum TransferCommand: Hashable, Sendable {
     case prepare(attempt: UInt64, KeyBounds, keepsSizes: Bool = false)
     /// For a merge, where `prepare` can't empty the shard: deletes some rows of earlier attempts, as `remove` does.
     case clear(attempt: UInt64, after: UInt64)
-    /// Writes copied rows. Only the source shard decides what has expired, so this shard's time is ignored. Release 0.2.0 used it.
+    /// Writes copied rows. With `ignoresExpiry`, only the source shard decides what has expired. Release 0.2.0 used this shard's time.
     case put(attempt: UInt64, [TransferredRow], ignoresExpiry: Bool = true)
     case libraries(attempt: UInt64, LibraryChange)
     /// The source shard's versions of absent keys for `WATCH`, as of the handover.
@@ -41,7 +41,7 @@ package enum TransferCommand: Hashable, Sendable {
     /// Wraps one of the steps above for a merge, and names the source shard. Both shards get their steps in this form.
     indirect case merge(of: UInt32, TransferCommand)
 
-    /// The command without its `merge`.
+    /// The command, unwrapped if it is a `merge`.
     package var step: TransferCommand { if case .merge(_, let step) = self { step } else { self } }
 
     /// The transfer that the command is about.

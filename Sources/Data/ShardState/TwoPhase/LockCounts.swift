@@ -17,17 +17,17 @@ struct LockCounts: Sendable {
         invariant(readWriteSets[id] == nil, "a transaction has one set of locks")
         readWriteSets[id] = readWriteSet
         if !readWriteSet.hasOnlyNamedKeys { wide.insert(id) }
-        count(readWriteSet, by: 1)
+        adjustCounts(readWriteSet, by: 1)
     }
 
     mutating func remove(of id: TransactionID) {
         guard let readWriteSet = readWriteSets.removeValue(forKey: id) else { return }
         wide.remove(id)
-        count(readWriteSet, by: -1)
+        adjustCounts(readWriteSet, by: -1)
         invariant(!isEmpty || readers.isEmpty && writers.isEmpty && wide.isEmpty, "no lock outlives its transaction")
     }
 
-    private mutating func count(_ readWriteSet: ReadWriteSet, by change: Int) {
+    private mutating func adjustCounts(_ readWriteSet: ReadWriteSet, by change: Int) {
         func count(_ keys: KeySet, in counts: inout [Key: Int]) {
             for key in keys {
                 let count = (counts[key] ?? 0) + change

@@ -54,7 +54,7 @@ package struct PartRead: Hashable, Sendable {
         var found: [Outcome] = []
         var byteCount = 0
         for key in keys where wantsRows {
-            // The coordinator then retries with fewer keys.
+            // Fail if the answer grows too large. The coordinator then retries with fewer keys.
             guard byteCount <= Outcome.transactionBytesMax else { return .failed(.answersTooLarge) }
             found.append(.items([try Interpreter.row(of: key, in: rows, withOrder: false), try elements(of: key, in: rows)]))
             byteCount += found[found.count - 1].byteCount
@@ -73,7 +73,7 @@ package struct PartRead: Hashable, Sendable {
             guard let state else { return wasAnyMade ? nil : 0 }
             let version = Checksum.combine(state.modifiedSlot, state.expiresAt ?? 0)
             guard state.kind != nil, let collection = try rows.collection(of: key) else { return Int64(bitPattern: version | 1) }
-            // A field expires in this interval. A first read must wait until the log's time has passed its expiry.
+            // Give no stamp if a hash field expires in this interval. A first read must wait until the log's time has passed that expiry.
             if collection.kind == .hash, !collection.details.isEmpty, case let start = min(since?.time ?? .max, rows.time), start < time,
                 try rows.hasFields(of: collection, expiringAfter: start, through: time)
             {

@@ -15,8 +15,8 @@ struct Participant {
         report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
         switch step {
-        case .lock(let id, _, _): return try request(id, mayWait: true, &deferred, interpreter, rows)
-        case .prepare(let prepare): return try request(prepare.id, mayWait: prepare.mayWait, &deferred, interpreter, rows)
+        case .lock(let id, _, _): return try lockOrDefer(id, mayWait: true, &deferred, interpreter, rows)
+        case .prepare(let prepare): return try lockOrDefer(prepare.id, mayWait: prepare.mayWait, &deferred, interpreter, rows)
         case .ask(let id): return deferred.parts.vote(on: id).outcome
         case .commit(let id, let slots): return try commit(id, slots, &deferred, &interpreter, on: &rows, report: report)
         // A late `ask` may have been answered "never" after a commit was forgotten, so ignore an abort of a committed part.
@@ -27,7 +27,7 @@ struct Participant {
         return .done
     }
 
-    private func request(
+    private func lockOrDefer(
         _ id: TransactionID, mayWait: Bool, _ deferred: inout DeferredCommands, _ interpreter: Interpreter, _ rows: some Rows
     ) throws -> Outcome {
         // Commands that wait for this transaction's own locks do not block it. They keep waiting.
@@ -38,7 +38,7 @@ struct Participant {
         guard serves(interpreter), id.number > deferred.parts.floor, isBlocked else {
             return try acquire(readWriteSet, in: &deferred.parts, interpreter, rows).outcome
         }
-        guard !deferred.parts.stall(needed) else { return .failed(.undecided) }
+        guard !deferred.parts.hasStalledLock(needed) else { return .failed(.undecided) }
         guard mayWait, held == nil, !deferred.isFull else { return Vote.conflict.outcome }
         deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: rows.time), readWriteSet: readWriteSet))
         return .failed(.deferred)

@@ -3,23 +3,23 @@ package import DecreeRows
 
 /// The status of a transaction that has a part in a shard, as the leader and operators need it.
 package struct OpenTransaction: Hashable, Sendable {
-    /// The numbers are part of the disk format.
+    /// The transaction's state in this shard. The raw values are part of the disk format.
     package enum State: UInt8, Hashable, Sendable {
-        /// It has locks, and has promised nothing.
+        /// The transaction holds locks, and this shard has promised nothing.
         case locked = 1
-        /// It has locks, and waits for the decision.
+        /// The transaction holds locks, and waits for the decision.
         case prepared = 2
         /// The decision is overdue.
         case stalled = 3
-        /// It has released its locks. The record stays, since other participants may still ask about it.
+        /// The transaction has committed and released its locks. The record stays, since other participants may still ask about it.
         case committed = 4
     }
 
     package let id: TransactionID
     package internal(set) var state: State
-    /// The slot in which it was locked or prepared.
+    /// The slot at which the transaction was locked or prepared.
     package let slot: UInt64
-    /// Empty while the transaction is only locked. The participants' slots are 0 until the commit.
+    /// All participating shards. Empty while the transaction is only locked. Their slots are 0 until the commit.
     package internal(set) var participants: [PreparedSlot] = []
     package internal(set) var locks: ReadWriteSet
     /// How long the transaction may stay `locked`.
@@ -36,7 +36,7 @@ package struct TransactionPart: Hashable, Sendable {
     /// The log's time at the prepare. The results were fixed at this time, and under `answerBytesMax`.
     package internal(set) var time: UInt64 = 0
     var answerBytesMax: UInt32 = 0
-    /// As in the `SessionCommand` of the prepare.
+    /// The feature level whose rules apply, from the prepare's `SessionCommand`.
     var rules: EntryRules = .unmarked
 }
 

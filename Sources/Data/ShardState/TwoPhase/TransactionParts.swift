@@ -16,9 +16,9 @@ package struct TransactionParts: Sendable {
 
     /// The changes that are not in the table's file yet.
     package struct Changes: Sendable {
-        /// Sorted by id. A nil part means that it was removed.
+        /// The changed parts, sorted by id. A nil part was removed.
         package let parts: [(id: TransactionID, part: TransactionPart?)]
-        /// Nil if unchanged.
+        /// The new floor, or nil if it is unchanged.
         package let floor: UInt64?
     }
 
@@ -36,7 +36,7 @@ package struct TransactionParts: Sendable {
         touched = []
     }
 
-    /// Sorted by id.
+    /// All parts, sorted by id.
     package var all: [TransactionPart] { byID.values.sorted { $0.open.id < $1.open.id } }
 
     subscript(id: TransactionID) -> TransactionPart? {
@@ -71,7 +71,7 @@ package struct TransactionParts: Sendable {
         return open.locks
     }
 
-    /// The answer to `ask`.
+    /// Answers `ask`. If the transaction has not prepared, this releases its locks, and raises `floor` so that it never can.
     mutating func vote(on id: TransactionID) -> Vote {
         _ = unlock(id)
         if let part = byID[id] { return .prepared(slot: part.open.slot, outcomes: nil) }

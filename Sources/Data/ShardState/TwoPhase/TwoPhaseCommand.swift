@@ -8,16 +8,16 @@ package enum TwoPhaseCommand: Hashable, Sendable {
     case prepare(PrepareRequest)
     /// Asks whether the participant has prepared. If it has not, it never will.
     case ask(TransactionID)
-    /// Every participant has prepared, at these slots.
+    /// Commits the transaction, which every participant has prepared at these slots.
     case commit(TransactionID, [PreparedSlot])
-    /// A participant refused for good, or none was asked to prepare.
+    /// Aborts the transaction, because a participant refused for good, or none was asked to prepare.
     case abort(TransactionID)
     /// The decision is overdue. Commands that need its keys are refused instead of waiting.
     case stall(TransactionID)
-    /// Every participant has applied these commits.
+    /// Deletes the records of these commits, which every participant has applied.
     case forget([TransactionID])
 
-    /// Whether it may take locks, and so may have to wait.
+    /// Whether the command may take locks, and so may have to wait.
     package var takesLocks: Bool {
         switch self {
         case .lock, .prepare: true
@@ -27,7 +27,7 @@ package enum TwoPhaseCommand: Hashable, Sendable {
 
     package var isLock: Bool { if case .lock = self { true } else { false } }
 
-    /// Nil for `forget`.
+    /// The command's transaction. Nil for `forget`, which names several.
     package var id: TransactionID? {
         switch self {
         case .lock(let id, _, _), .ask(let id), .commit(let id, _), .abort(let id), .stall(let id): id

@@ -13,7 +13,7 @@ package protocol PageChecksumStore: Sendable {
 
 /// The page checksums of one database. All of a process's connections to it share them, on any thread.
 package final class PageChecksums: Sendable {
-    /// Never wait for the disk under this lock, since event loops take it.
+    /// The expected checksums. Never wait for the disk under this lock, since event loops take it.
     let map: Mutex<PageMap>
     let store: Mutex<(any PageChecksumStore)?>
     let logFrames = LogFrames()

@@ -29,7 +29,7 @@ package struct PageMap: Sendable {
     /// How many frames are known to be in the database file.
     private var settledCount = 0
 
-    /// `checksums` are as of the last commit, and `frames` are the committed ones.
+    /// Creates a map from the page checksums as of the last commit, and the committed frames.
     package init(checksums: [UInt32], frames: [PageVersion] = []) {
         stored = checksums
         pageCount = checksums.count
@@ -76,7 +76,7 @@ package struct PageMap: Sendable {
 
     // MARK: The write-ahead log
 
-    /// Nil if this process knows of no such frame.
+    /// The page version in a frame, or nil if this process knows of no such frame.
     func frame(_ index: Int) -> PageVersion? { index < frames.count ? frames[index].version : nil }
 
     /// Records a written frame. Returns false if another program changed the write-ahead log.

@@ -37,7 +37,7 @@ final class IndexChecker {
 
     /// Call this before SQLite unmaps the index. It closes the log next, so this clears the snapshot, which stops all reads of the log.
     func willUnmap() {
-        // A commit of another thread may have made the header valid again.
+        // Invalidate the index again, since another thread's commit may have made its header valid.
         if isDamaged { index.invalidate() }
         index = LogIndex()
         snapshot = nil
@@ -76,7 +76,7 @@ final class IndexChecker {
 
     func beginWriting() { isWriting = true }
 
-    /// Call this while the connection still holds the write lock.
+    /// Records the end of a write transaction. Call this while the connection still holds the write lock.
     func endWriting() {
         let header = index.header
         log.state.withLock { $0.commit(frameCount: header?.salt == $0.salt ? header?.frameCount ?? 0 : 0) }

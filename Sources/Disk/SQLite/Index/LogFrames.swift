@@ -13,7 +13,7 @@ final class LogFrames: Sendable {
     }
 
     struct State {
-        /// Nil while nothing is known of the log.
+        /// The log's salt, which changes at each restart of the log. Nil while nothing is known of the log.
         private(set) var salt: UInt64?
         private(set) var frames: [Frame] = []
         private(set) var committedCount = 0
@@ -74,8 +74,8 @@ final class LogFrames: Sendable {
     /// If a long reader made the log grow beyond this many frames, their memory is freed when the log restarts.
     private static let framesKeptMax = 16_384
 
-    /// Never wait for the disk under this lock, since event loops take it.
+    /// The known frames. Never wait for the disk under this lock, since event loops take it.
     let state = Mutex(State())
-    /// Once this is set, these connections refuse all reads and writes.
+    /// Whether the `-shm` was found damaged. All connections that share this record then refuse to read and write.
     let isIndexDamaged = Atomic(false)
 }

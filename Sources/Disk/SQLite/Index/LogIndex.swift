@@ -62,7 +62,7 @@ struct LogIndex {
         }
     }
 
-    /// Like SQLite, this probes up to the first empty slot, and takes the last match.
+    /// Looks up a page's frame in a region's hash table. Like SQLite, it probes up to the first empty slot, and takes the last match.
     private func lookUp(_ page: UInt32, inRegion number: Int, _ pages: [UInt32]) -> Int? {
         guard let words = regions[number] else { return nil }
         let slots = UnsafeRawPointer(words + Self.pageWordsPerRegion)

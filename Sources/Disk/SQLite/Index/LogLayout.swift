@@ -20,7 +20,7 @@ enum LogLayout {
         }
     }
 
-    /// Frames count from 0. `start` is the offset within the frame.
+    /// Converts a file offset to a frame, counted from 0, and the offset `start` within that frame.
     static func position(at offset: Int) -> (frame: Int, start: Int) {
         let (frame, start) = (offset - headerBytes).quotientAndRemainder(dividingBy: frameBytes)
         return (frame, start)

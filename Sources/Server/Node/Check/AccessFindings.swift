@@ -4,7 +4,7 @@ import DecreeSharding
 import DecreeStatus
 import Foundation
 
-/// The findings of `decree check` about the users file and the certificates, beyond whether a node can read its own.
+/// Checks the users file and the nodes' certificates for `decree check`. `StartCheck` checks that a node can read its own files.
 struct AccessFindings {
     let cluster: ClusterDescription
     let configurationPath: String

@@ -1,7 +1,7 @@
 import DecreeSharding
 
-/// Which of a cluster's ports other machines can reach. Both a node's advertised address and its listening address count, since one may be
-/// forwarded to the other. These checks may do DNS lookups.
+/// Checks which of a cluster's ports other machines can reach. A node's advertised and listening addresses both count, since traffic may be
+/// forwarded from one to the other. These checks may do DNS lookups.
 extension ClusterDescription {
     var needsClientCertificates: Bool { encryption.map { $0.clientsNeedCertificates && !$0.acceptsPlain } ?? false }
 

@@ -13,7 +13,7 @@ package struct StartCheck {
         return 0
     }
 
-    /// Without `nodeName` only the file is checked. `directory` is the node's.
+    /// Runs the checks for the node `nodeName` with its data in `directory`. Without `nodeName`, checks only the cluster file.
     package init(configurationPath: String, nodeName: String?, directory: String?) {
         do throws(ExitFailure) {
             guard let nodeName else {
@@ -29,19 +29,20 @@ package struct StartCheck {
                 if let own { (cluster: own.cluster, node: own.node) } else {
                     try ClusterFile.clusterAndNode(at: configurationPath, named: nodeName)
                 }
-            let access = try Self.access(configurationPath, cluster, node, directory: directory)
+            let access = try Self.accessFinding(configurationPath, cluster, node, directory: directory)
             let directoryFindings = directory.map { DirectoryFindings(of: $0, cluster: cluster, node: node) }
-            let ports = directoryFindings?.isInUse == true ? [] : Self.ports(of: node, cluster.settings) + Self.socket(of: node)
-            // The order is that of a node's start, so the first problem is the one that would end the node.
+            let ports =
+                directoryFindings?.isInUse == true ? [] : Self.portFindings(of: node, cluster.settings) + Self.socketFindings(of: node)
+            // List the findings in startup order, so that the first problem is the one on which the node would exit.
             findings =
                 ClusterFindings.all(of: cluster) + [access] + Self.peers(of: cluster) + (directoryFindings?.all ?? []) + ports
-            findings.append(Self.openFiles(cluster, node, directory: directory ?? ""))
+            findings.append(Self.openFileLimitFinding(cluster, node, directory: directory ?? ""))
         } catch {
             findings = [.problem(error)]
         }
     }
 
-    /// Adds the problems that let a node start, but make others reject it. Without `nodeName`, checks all files on this machine.
+    /// Adds problems with which a node starts, but peers or clients reject it. Without `nodeName`, checks all files on this machine.
     package mutating func addAccess(configurationPath: String, nodeName: String?) async {
         guard let cluster = try? ClusterFile.cluster(at: configurationPath) else { return }
         let access = AccessFindings(cluster: cluster, configurationPath: configurationPath)
@@ -54,14 +55,14 @@ package struct StartCheck {
     /// Throws if the node could not listen. Call this before migrating any file, since the previous release refuses migrated files.
     static func requirePorts(of node: NodeDescription, in cluster: ClusterDescription, directory: String) throws(ExitFailure) {
         guard PortCheck.problem(of: node, cluster.settings) != nil else { return }
-        // Prefer the directory's error, which says more, as when this node is already running. That process may also have exited since.
+        // Prefer the directory's error, such as that this node is already running. Recheck the ports, since that process may have exited.
         let found = DirectoryFindings(of: directory, cluster: cluster, node: node)
         guard !found.isInUse, let problem = PortCheck.problem(of: node, cluster.settings) else { return }
         throw found.failure ?? .unavailable(problem)
     }
 
     /// Checks the node's certificates and users.
-    private static func access(
+    private static func accessFinding(
         _ configurationPath: String, _ cluster: ClusterDescription, _ node: NodeDescription, directory: String?
     ) throws(ExitFailure) -> CheckFinding {
         let (files, users) = try AccessFiles.read(configurationPath, cluster, node)
@@ -88,8 +89,7 @@ package struct StartCheck {
         cluster.peerWarning(of: cluster.nodes).map { [.note($0)] } ?? []
     }
 
-    /// One finding for each port that the node opens.
-    private static func ports(of node: NodeDescription, _ settings: ClusterSettings) -> [CheckFinding] {
+    private static func portFindings(of node: NodeDescription, _ settings: ClusterSettings) -> [CheckFinding] {
         var ports = PortCheck.neededPorts(of: node, settings)
         if let http = node.http { ports.append(("http", node.listening(for: http), .tcp)) }
         return ports.map { role, address, networkProtocol in
@@ -100,13 +100,13 @@ package struct StartCheck {
         }
     }
 
-    private static func socket(of node: NodeDescription) -> [CheckFinding] {
+    private static func socketFindings(of node: NodeDescription) -> [CheckFinding] {
         guard let socket = node.socket else { return [] }
         guard let problem = PortCheck.problem(with: socket) else { return [.intact("socket \(socket.path) is free")] }
         return [.problem(.unavailable(problem))]
     }
 
-    private static func openFiles(_ cluster: ClusterDescription, _ node: NodeDescription, directory: String) -> CheckFinding {
+    private static func openFileLimitFinding(_ cluster: ClusterDescription, _ node: NodeDescription, directory: String) -> CheckFinding {
         let openFiles = OpenFiles.withRaisedLimit()
         let usualMax = GatewayLimits().clientsMax
         let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, loops: LoopPlacement.defaultCount(), atMost: usualMax)

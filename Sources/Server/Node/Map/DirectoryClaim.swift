@@ -81,7 +81,7 @@ struct DirectoryClaim: Sendable {
             try await table.setDirectory(own, of: node.id)
             return true
         }
-        // A founding shard starts empty only when the cluster is new, and at that point no node can have lost a replica.
+        // Claim only if no replica can have been lost. An original shard starts empty only in a new cluster, where nothing is lost yet.
         guard recorded == nil, waiting.allSatisfy(\.isAdded) || !mayHaveLostReplica(status, waiting) else { return false }
         return try await table.claimDirectory(own, of: node.id) == own
     }

@@ -6,13 +6,13 @@ package import DecreeSharding
 package enum MapUpdate {
     /// The map is newer than the node's copy. The node stores it and runs with it, unless `MapAdoption.check` refuses.
     case adopt
-    /// The first map changes no node, so the node only stores it.
+    /// The map is at its first epoch, which never overrides a node's cluster file. So the node only stores it.
     case store
     /// The node already has this epoch, and the `decree apply` that created it has finished.
     case endChange
     case ignore
 
-    /// `epoch` is that of the node's copy, and 0 without a copy.
+    /// Decides what to do with `map`. `epoch` is the epoch of the node's copy, or 0 if it has none.
     package init(_ map: ClusterMap, atEpoch epoch: Int) {
         if map.epoch > max(epoch, ClusterMap.firstEpoch) {
             self = .adopt
@@ -41,8 +41,8 @@ package struct MapAdoption: Sendable {
     package let groups: NodeGroups
     package let steps: [Step]
 
-    /// Only new groups get a replica here: `decree apply` and `decree replace` add replicas to existing groups. With automatic replacement,
-    /// existing groups get one too, since this node may have come back empty, with a file from before they moved here.
+    /// Plans the steps. Only new groups get a replica: `decree apply` and `decree replace` add those of existing groups. With automatic
+    /// replacement all assigned groups get one, since this node may have come back empty, with a file from before they moved here.
     package init(from former: NodeGroups, to cluster: ClusterDescription, at node: NodeID) {
         var next = former
         next.use(cluster)

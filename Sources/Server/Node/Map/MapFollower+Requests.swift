@@ -15,7 +15,7 @@ extension MapFollower {
             switch request {
             case .clusterMapCommand(let arguments):
                 return try await reply(toMap: arguments.first?.uppercased(), Array(arguments.dropFirst()))
-            case .findMedianKey(let shard): return .encodedResult(try middle(of: shard))
+            case .findMedianKey(let shard): return .encodedResult(try medianKey(of: shard))
             case .changeUsers(let request): return await users.reply(to: request)
             case .recordBackupRecoveryPoint(let age):
                 try await table.noteBackup(millisecondsAgo: UInt64(age))
@@ -127,7 +127,7 @@ extension MapFollower {
         return reply
     }
 
-    private func middle(of name: String) throws(ExitFailure) -> [UInt8] {
+    private func medianKey(of name: String) throws(ExitFailure) -> [UInt8] {
         let cluster = configuration.cluster
         let path = "\(configuration.directory)/\(name)"
         guard let shard = cluster.shards.first(where: { $0.name == name }), ReplicaPaths.isReplica(path) else {

@@ -12,7 +12,7 @@ actor MapFollower {
     private(set) var configuration: NodeConfiguration
     let table: MapTable
     let users: NodeUsers
-    /// Nil for an embedded node.
+    /// Stops or restarts the node's process. Nil for an embedded node.
     let control: ProcessControl?
     let parts: NodeParts
     let runtime: NodeRuntimeHandle
@@ -109,8 +109,8 @@ actor MapFollower {
         return nil
     }
 
-    /// Switches the node to `changed`. With `map`, the current file becomes the baseline for later edits. `edit` replaces the file, and
-    /// overrides the map.
+    /// Switches the node to the configuration `changed`. With `map`, the current cluster file becomes the baseline against which later
+    /// edits are detected. With `edit`, that text replaces the cluster file, and overrides the map.
     func adopt(_ changed: NodeConfiguration, map: ClusterMap? = nil, edit: ParsedFile? = nil) async throws(ExitFailure) {
         var next = changed
         let former = configuration.node
@@ -184,7 +184,7 @@ actor MapFollower {
         if epoch > 0 { end(.stop(reason: "this node has been removed")) }
     }
 
-    /// `decree apply` takes a running node's replicas away before it removes the node. `decree recover` does not.
+    /// Advice on a removed node's directory. `decree apply` removes a running node's replicas first, but `decree recover` leaves them.
     private var adviceAfterRemoval: String {
         let directory = configuration.directory
         guard (try? ReplicaPaths.all(in: directory)) != nil else { return "it has no replica of a shard left" }

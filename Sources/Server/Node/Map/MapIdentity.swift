@@ -4,8 +4,8 @@ import DecreePaxos
 import DecreeSharding
 import DecreeStatus
 
-/// A random number that tells this cluster from others of the same name, also at a node without a replica of the map or of the identifying
-/// shard (docs/internals/bootstrap.md, "The map's identity"). The map records it, and each node keeps a copy for its hellos.
+/// A random number that distinguishes clusters of the same name, even at a node with no replica of the map or of the identifying shard
+/// (docs/internals/bootstrap.md, "The map's identity"). The map records it, and each node sends its copy when it connects.
 struct MapIdentity: Sendable {
     private let directory: String
     /// The node's copy when it started.
@@ -19,10 +19,10 @@ struct MapIdentity: Sendable {
         copy = MapIdentityCopy.read(directory)
     }
 
-    /// 0 if the node had no identity when it started.
+    /// The identity that the node had stored when it started, or 0 if it had none.
     var stored: UInt64 { copy?.number ?? 0 }
 
-    /// Takes the identity from the map, and proposes one if the map has none. Returns false if it is too early for that.
+    /// Adopts the map's identity, or proposes one if the map has none. Returns false if it must hear from more peers first.
     func agree(among peers: [NodeID], _ runtime: NodeRuntimeHandle) async throws(ExitFailure) -> Bool {
         let table = MapTable(runtime)
         var recorded = try await table.identity()
@@ -35,8 +35,8 @@ struct MapIdentity: Sendable {
         return true
     }
 
-    /// A map that has been founded again has to get the former identity, or the nodes that remember it would be refused. So a new node
-    /// invents one only after it has heard from all peers.
+    /// Returns the identity to propose, or nil to wait. A map that was bootstrapped again must get its former identity, or nodes that
+    /// remember it would be refused. So a new node generates one only after it has heard from all peers.
     private func proposal(among peers: [NodeID], heard: [NodeID: UInt64]) -> UInt64? {
         guard copy != .awaitsNew else { return UInt64.random(in: 1 ... .max) }
         if let known = ([stored] + peers.compactMap { heard[$0] }).first(where: { $0 != 0 }) { return known }

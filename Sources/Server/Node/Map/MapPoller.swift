@@ -15,7 +15,7 @@ package struct MapPoller {
 
     private let first: ClusterMap
     private var known: ClusterMap?
-    /// Nil between polls, and during the write of the first map.
+    /// The read in flight. Nil between polls, and during the write of the first map.
     private var read: MapRead?
 
     private static let interval: TimeSpan = .milliseconds(1_000)

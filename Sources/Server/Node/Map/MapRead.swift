@@ -6,7 +6,7 @@ import DecreeShardState
 struct MapRead {
     enum Progress {
         case needsQuery
-        /// Nil if the table is empty.
+        /// The read has finished. The map is nil if its table is empty.
         case done(ClusterMap?)
     }
 
@@ -26,7 +26,7 @@ struct MapRead {
     private var phase: Phase = .head
     private var keys: [String] = [MapRows.epochKey, MapRows.changeKey, MapRows.backupKey]
 
-    /// If the epoch is still that of `known`, its rows are not read again.
+    /// Starts a read. If the map still has the epoch of `known`, its rows are not read again.
     init(known: ClusterMap?, isLocal: Bool) {
         self.known = known
         self.isLocal = isLocal
@@ -34,7 +34,7 @@ struct MapRead {
 
     var command: Command { MapRows.query(keys) }
 
-    /// `noteBackup` gets the time of the last backup, in milliseconds since 1970, if the reply has it.
+    /// Handles the reply to `command`. If it has the last backup's time, `noteBackup` gets that, in milliseconds since 1970.
     mutating func received(_ reply: ServiceReply, noteBackup: (UInt64) -> Void) throws(ExitFailure) -> Progress {
         var values = try MapRows.values(of: keys, in: reply)
         switch phase {

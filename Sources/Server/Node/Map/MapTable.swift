@@ -12,7 +12,7 @@ import DecreeStorage
 struct MapTable: Sendable {
     private let runtime: NodeRuntimeHandle
 
-    /// `ClusterRows` does not list these rows, so changing them does not count as a change of the map.
+    /// The keys of rows outside `ClusterRows`. Changing such a row does not count as a change of the map.
     static let usersKey: String = StoredACLUsers.clusterMapKey
     static let protectionKey: String = "protection"
     private static let identityKey: String = "identity"
@@ -66,7 +66,7 @@ struct MapTable: Sendable {
 
     func setDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) { try await set(MapRows.directoryKey(of: node), to: id) }
 
-    /// The rows with `UserChanges` and `ClusterProtection`.
+    /// Reads the rows that hold the `UserChanges` and the `ClusterProtection`.
     func access(isLocal: Bool) async throws(ExitFailure) -> (users: String?, protection: String?) {
         let values = try await values(of: [Self.usersKey, Self.protectionKey], isLocal: isLocal)
         return (values[Self.usersKey], values[Self.protectionKey])
@@ -94,7 +94,7 @@ struct MapTable: Sendable {
         }
     }
 
-    /// Reports the map once a second, until the task is cancelled. Writes `first` into an empty table.
+    /// Polls the map once a second and passes it to the callback, until the task is cancelled. Writes `first` if the map's table is empty.
     func watch(beginningWith first: ClusterMap, found: @Sendable (ClusterMap) -> Void) async {
         var poller = MapPoller(beginningWith: first)
         var step = poller.poll()

@@ -50,8 +50,8 @@ struct NodeConfiguration: Sendable {
             "\(shard.name) has a replica here, and may have keys: take its removed: out of this node's file, and let decree apply write it")
     }
 
-    /// A message about a split or merge that is in `map` but not in this node's configuration, or nil. That can happen because the first
-    /// map changes no node, and a restored cluster starts with a first map.
+    /// Returns a message if `map` has a split or merge that this node's configuration lacks. That can happen in a restored cluster, which
+    /// starts at the map's first epoch: nodes store that epoch, but do not adopt it.
     func missingMove(of map: ClusterMap) -> String? {
         guard rows != map.rows, let agreed = try? map.rows.cluster(source: "the map") else { return nil }
         let own = Dictionary((cluster.shards + cluster.removedShards).map { ($0.id, $0) }) { $1 }

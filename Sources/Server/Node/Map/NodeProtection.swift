@@ -14,7 +14,7 @@ struct NodeProtection {
     private(set) var isProtected: Bool = false
     /// Whether the node is about to restart with `clients: certified`. Until then it must admit `decree apply`, which requests the restart.
     var awaitsRestart: Bool = false
-    /// A node without peers decides by itself, and need not wait for the map.
+    /// Whether the node has no peers. It then decides by itself, and need not wait for the map.
     var isAlone: Bool
     /// Whether the node was protected, and has not yet told the map otherwise.
     private var wasProtected: Bool

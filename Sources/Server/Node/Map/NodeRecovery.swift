@@ -36,7 +36,7 @@ package struct NodeRecovery {
         try Self.make("\(work)/new/\(map)")
         try Self.make("\(work)/former")
         let epoch = max(configuration.copy?.map.epoch ?? 0, ClusterMap.firstEpoch) + Self.recoveryEpochIncrement
-        // The node's own file stays as it is, and names the nodes with which the cluster can grow again.
+        // Leave the node's cluster file unchanged: it lists the nodes with which the cluster can grow again.
         try MapCopy(map: ClusterMap(epoch: epoch, rows: rows), file: configuration.file.rows, isRecovered: true).write("\(work)/new")
         try Self.sync("\(work)/new/\(map)")
         try Self.move(work, to: "\(directory)/\(Self.decided)")
@@ -69,7 +69,7 @@ package struct NodeRecovery {
             }
             try move("\(ready)/new/\(name)", to: "\(directory)/\(name)")
         }
-        // The slots of the new groups can't be compared with those of a replica that was set aside.
+        // Move quarantined replicas out too, since their slots can't be compared with those of the new groups.
         for path in ReplicaPaths.setAside(in: directory) { try move(path, to: "\(ready)/former/\((path as NSString).lastPathComponent)") }
         let former = "\(directory)/\(formerPrefix)\(WallClock.microseconds() / 1000)"
         if FileLookup.mayExist("\(ready)/former") { try move("\(ready)/former", to: former) }

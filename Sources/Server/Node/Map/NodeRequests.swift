@@ -29,7 +29,7 @@ final class NodeRequests: Sendable {
         guard case .enqueued = queue.continuation.yield(.request(request, answer: answer)) else { return answer(Self.busy) }
     }
 
-    /// A full queue drops the map. The next poll finds it again.
+    /// Queues a polled map. If the queue is full, the map is dropped, and the next poll finds it again.
     func found(_ map: ClusterMap) { queue.continuation.yield(.found(map)) }
 
     func removed(by peer: NodeID, epoch: UInt64) { queue.continuation.yield(.removed(by: peer, epoch: epoch)) }

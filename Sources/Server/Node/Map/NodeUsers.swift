@@ -37,7 +37,7 @@ actor NodeUsers {
     static let awaitedCertificatesText: String = "clients need no certificate until this node restarts: restart it, or run decree apply"
     /// Limit on compare-and-swap attempts, which can lose to other nodes' requests.
     private static let attemptsMax: Int = 20
-    /// After this time, an open cluster serves without its map.
+    /// How long a node without a password waits for the map. After that it serves without it.
     private static let protectionWaitMax: Duration = .seconds(1)
 
     init(
@@ -114,21 +114,21 @@ actor NodeUsers {
         await useCurrent()
     }
 
-    /// Returns whether the node is current with the map.
+    /// Syncs the users and the protection with the map. Returns false if the map has to be read again.
     private func refresh(isLocal: Bool) async -> Bool {
         let table = MapTable(runtime)
         guard let (stored, protectionRow) = try? await table.access(isLocal: isLocal) else { return false }
-        if let stored { await follow(stored) }
+        if let stored { await applyStoredChanges(stored) }
         // A map that was bootstrapped again lacks the changes. Write them back, or new nodes would not get them.
         if stored == nil, !isLocal, changes.version > 0 {
             guard case .success = await table.replace(row: MapTable.usersKey, nil, with: JSONText.of(changes)) else { return false }
         }
-        // After a failure, the next read tries again.
+        // Update the file rules on which the changes are based. If this write fails, the next poll tries again.
         if let stored, let running = await runningMajority(), Self.decoded(stored) == changes,
             let next = changes.updatingBases(from: files, at: protection.node, of: running).map(JSONText.of),
             case .success(true) = await table.replace(row: MapTable.usersKey, stored, with: next)
         {
-            await follow(next)
+            await applyStoredChanges(next)
         }
         guard await agree(onProtection: protectionRow, isLocal: isLocal) else { return false }
         guard isNew || awaitsProtection || isLockedOut != wasLockedOut else { return true }
@@ -225,7 +225,7 @@ actor NodeUsers {
     }
 
     /// Applies and stores the map's ACL changes, unless they are not newer than the node's copy.
-    private func follow(_ stored: String) async {
+    private func applyStoredChanges(_ stored: String) async {
         guard let next = Self.decoded(stored), next.version > changes.version || lacksCopy else { return }
         lacksCopy = false
         changes = next
@@ -244,7 +244,7 @@ actor NodeUsers {
     /// Handles a request to change the users. A nil request only reads the map again.
     func reply(to request: UsersRequest?) async -> AdministrationReply {
         guard let request else { return await refresh(isLocal: false) ? .done : .refused("UNAVAILABLE the map does not answer") }
-        // The client was authenticated against the files alone, without the map's changes.
+        // A new node authenticated the client against its files alone. If the map has ACL changes, make the client retry.
         if isNew, await !refresh(isLocal: false) || changes.version > 0 {
             return .refused("TRYAGAIN this node has only just loaded its users")
         }
@@ -253,7 +253,7 @@ actor NodeUsers {
         for _ in 0..<Self.attemptsMax {
             let stored: String?
             do { stored = try await table.access(isLocal: false).users } catch { return .refused("UNAVAILABLE \(error)") }
-            if let stored { await follow(stored) }
+            if let stored { await applyStoredChanges(stored) }
             if request == .reloadFromFiles, let refusal = passwordGuard.refusal(ofLoading: files, over: changes.applied(to: files)) {
                 return .refused(refusal)
             }
@@ -265,7 +265,7 @@ actor NodeUsers {
             case .failure(let failure): return .refused(failure.text)
             case .success(false): continue
             case .success(true):
-                await follow(text)
+                await applyStoredChanges(text)
                 await runtime.tellPeers(.users)
                 if case .integer(let count) = reply { return .integerResult(Int(count)) }
                 return .done

@@ -4,8 +4,8 @@ import DecreeSharding
 import DecreeStorage
 import Glibc
 
-/// Records which protections, such as users and TLS, a node has had. A running node keeps a protection that is removed from its files by
-/// mistake, and this record makes its next start notice too (docs/security.md, "Dropping a protection").
+/// Records which protections, such as users and TLS, a node has had. If one is removed from the files by mistake, a running node keeps it,
+/// and this record lets the next start detect the loss (docs/security.md, "Dropping a protection").
 ///
 /// Each protection is an empty file in the node's directory, so a full disk or a damaged block can't change the record.
 struct Protections: Sendable {
@@ -13,7 +13,7 @@ struct Protections: Sendable {
         case users = "had-users"
         case encryption = "had-tls"
         case clientCertificates = "had-client-certificates"
-        /// These two belong to `NodeProtection`.
+        /// `NodeProtection` manages this marker and the next.
         case nodeProtection = "node-was-protected"
         case clusterProtection = "cluster-is-protected"
     }

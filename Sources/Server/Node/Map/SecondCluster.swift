@@ -13,7 +13,7 @@ struct SecondCluster {
     private let configuration: NodeConfiguration
     private let caller: UnknownCaller
 
-    /// Nil if the caller may be a node that is about to be added, or one that was left behind on purpose. `ledgers` are this node's.
+    /// Returns nil if the caller proves nothing: it may be about to be added, or was left behind on purpose. `ledgers` are this node's.
     init?(shownBy caller: UnknownCaller, _ configuration: NodeConfiguration, ledgers: [LedgerState]) {
         let wasMember = ledgers.contains { $0.configurations.contains { $0.configuration.member(caller.node) != nil } }
         guard !wasMember, !Self.has(caller.node, configuration.rows) else { return nil }
@@ -26,7 +26,7 @@ struct SecondCluster {
         } else if isAlone {
             guard caller.cluster != 0 || caller.mapEpoch > ClusterMap.firstEpoch else { return nil }
         } else {
-            // The caller's cluster has never grown, so this node's file is not an earlier version of its file.
+            // At its first epoch, the caller's cluster has never grown. So this node's file is not an outdated file of that cluster.
             guard caller.mapEpoch != ClusterMap.firstEpoch else { return nil }
             guard caller.cluster != 0, caller.ownCluster != 0, configuration.copy?.map.epoch ?? 0 <= ClusterMap.firstEpoch else {
                 return nil
@@ -42,7 +42,7 @@ struct SecondCluster {
         ((try? ReplicaPaths.all(in: directory)) ?? []).contains { (try? StoredReplica(directory: $0))?.isVotingBootstrapMember == true }
     }
 
-    /// Whether `rows` know the node, even as removed.
+    /// Whether `rows` list the node, even as removed.
     static func has(_ node: NodeID, _ rows: ClusterRows) -> Bool {
         rows.removedNodes[node] != nil || (try? rows.cluster(source: "the map"))?.node(node) != nil
     }

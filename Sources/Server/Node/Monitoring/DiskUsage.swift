@@ -6,7 +6,7 @@ import Synchronization
 /// Caches the sizes of a node's files. A disk that hangs blocks only the scanning thread, and callers get the last result.
 final class DiskUsage: Sendable {
     struct Sizes: Sendable {
-        /// Keyed by shard name.
+        /// The file sizes of each replica, by shard name.
         var replicas: [String: ReplicaSizes] = [:]
         var freeBytes: UInt64?
         var readers = LongReaders()

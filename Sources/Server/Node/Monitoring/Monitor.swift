@@ -20,13 +20,13 @@ final class Monitor {
         let toService: [String]
     }
 
-    /// A node that takes longer than this is not healthy.
+    /// The time limit for collecting a report. A node that exceeds it counts as unhealthy.
     private static let reportTimeout = TimeAmount.seconds(2)
     /// A report is cached for this long, so many readers cost the node no more than one.
     private static let reportAge = TimeAmount.seconds(1)
 
     private let eventLoop: any EventLoop
-    /// New shards reset the latency history.
+    /// The current cluster. A change in the number of shards resets the latency history.
     var cluster: ClusterDescription { didSet { if cluster.shards.count != oldValue.shards.count { history = TrafficHistory() } } }
     private let node: NodeDescription
     private let parts: NodeParts
@@ -196,7 +196,7 @@ final class Monitor {
         var traffic: [String: NodeTraffic] = [:]
         let answers = zip(cluster.nodes, documents).map { node, result in
             traffic[node.name] = try? result.get().traffic
-            // Another node may have other users, or run release 0.7.0.
+            // Redact peers' reports here too: a peer may have other users, or run release 0.7.0.
             let status = result.map { redacted($0.status) }
             return ClusterStatus.Answer(name: node.name, datacenter: node.datacenter, client: "\(node.client)", status)
         }
@@ -206,7 +206,7 @@ final class Monitor {
 }
 
 extension HTTPAnswer {
-    /// The policy lets the page load resources only from its own node.
+    /// Serves a file of the status page, with a content security policy that allows resources only from this node.
     fileprivate init(_ file: PageFile) {
         let policy =
             "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"

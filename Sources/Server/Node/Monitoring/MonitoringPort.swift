@@ -19,7 +19,7 @@ struct MonitoringPort {
     private let monitor: NIOLoopBoundBox<Monitor>
     private let peers: PeerNames
 
-    /// Nil if the cluster file gives the node no such port.
+    /// Opens the port. Returns nil if the cluster file gives the node no HTTP port.
     init?(_ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle) {
         let node = configuration.node
         guard let address = node.http else { return nil }
@@ -51,7 +51,7 @@ struct MonitoringPort {
         server.eventLoop.execute { [monitor] in monitor.value.cluster = cluster }
     }
 
-    /// Call this while the node's event loop is still running.
+    /// Closes the port. Call this while the node's event loops are still running.
     func stop() async {
         try? await server.eventLoop.flatSubmit { [monitor] in monitor.value.stop() }.get()
         await server.stop()

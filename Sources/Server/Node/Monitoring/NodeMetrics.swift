@@ -16,7 +16,7 @@ struct NodeMetrics {
     private let settings: ClusterSettings
     private var metrics = MetricsText()
 
-    /// `disk` and `commits` are keyed by shard name.
+    /// Renders all metrics in Prometheus's text format. `disk` and `commits` are keyed by shard name.
     static func text(
         _ report: NodeReport, disk: DiskUsage.Sizes, commits: [String: DurationHistogram], settings: ClusterSettings, process: ProcessUsage?
     ) -> String {
@@ -131,7 +131,7 @@ struct NodeMetrics {
     }
 
     private mutating func writeReplicas() {
-        /// One sample for each shard where there is a value.
+        /// One sample for each local replica for which `value` is not nil.
         func each(_ value: (StatusDocument.Shard) -> Double?) -> [MetricsText.Sample<Double>] {
             status.shards.compactMap { shard in shard.hasReplica ? value(shard).map { .init($0, ("shard", shard.name)) } : nil }
         }

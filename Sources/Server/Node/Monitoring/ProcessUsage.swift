@@ -44,12 +44,12 @@ struct ProcessUsage: Hashable, Sendable {
         return [("Server", server), ("Memory", memoryFields), ("CPU", processor)]
     }
 
-    /// Unlike `read`, this does not slow down with the number of open files.
+    /// The memory fields for `INFO`. They avoid `read`, whose cost grows with the number of open files.
     private static var memoryFields: [(String, String)] {
         let pageBytes = sysconf(Int32(_SC_PAGESIZE))
         let residentPages = text("/proc/self/statm")?.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
         let resident = residentPages * pageBytes
-        // `redis-cli --stat` takes the first field whose name begins with `used_memory`.
+        // `used_memory` must come first: `redis-cli --stat` takes the first field whose name begins with that.
         let sizes: [(String, Int)] = [
             ("used_memory", resident), ("used_memory_rss", resident),
             ("used_memory_peak", max(resources(of: RUSAGE_SELF.rawValue).ru_maxrss * 1024, resident)),

@@ -3,7 +3,7 @@ package import DecreeSharding
 package import DecreeStatus
 
 /// Decides for `/ready` whether a node serves every key. The status can prove that the node reaches a shard, but not the opposite: another
-/// node's replica may answer, or the keys may be in another shard. So wherever the status leaves a doubt, a test read decides.
+/// node's replica may answer, or the keys may be in another shard. So each shard that looks suspect gets a test read.
 package enum Readiness {
     /// What keeps a node from serving some keys.
     package struct Gaps: Sendable {

@@ -23,7 +23,7 @@ package struct ServiceGate {
     /// Why the node is out of service. Empty if it is in service.
     package mutating func blockers(_ status: StatusDocument, _ gaps: Readiness.Gaps) -> [String] {
         let groups = status.shards + [status.map?.replica].compactMap(\.self)
-        // No test read covers the map, or a shard whose keys are still in another shard. A non-member never knows a leader.
+        // Also require a known leader, since test reads miss the map and shards whose keys are elsewhere. Non-members never know one.
         let working = Set<String>(groups.filter { $0.leader != nil || $0.role == "stranger" }.map(\.name))
             .subtracting(gaps.shards.map(\.name))
         for name in working { workedAt[name] = status.uptimeSeconds }
@@ -38,9 +38,9 @@ package struct ServiceGate {
         }
 
         var blockers: [String] = []
-        // The node's own file may lack replicas that the cluster counts on.
+        // Wait for the map, since the node's own cluster file may omit replicas that the cluster counts on.
         if let map = status.map, map.epoch == 0 { blockers.append(map.difference ?? "this node does not have the map yet") }
-        // If another node stopped now, the remaining two might not reach each other.
+        // Wait for connections to all peers. Otherwise, if another node stopped now, the remaining two might not reach each other.
         for peer in awaitedPeers ?? [] where status.uptimeSeconds < Self.waitSeconds {
             blockers.append("waits for connections with \(peer), for at most \(Self.waitSeconds) s after the start")
         }

@@ -9,7 +9,7 @@ struct StatusPageModel: Codable, Hashable, Sendable {
         var version: String?
         /// When the node stopped answering. Nil while it answers.
         var silentSince: String?
-        /// Why its numbers are missing.
+        /// Why the node's status could not be fetched.
         var error: String?
         var clients: Int?
         var traffic: NodeTraffic?
@@ -24,7 +24,7 @@ struct StatusPageModel: Codable, Hashable, Sendable {
         var size: String?
         /// The `reads` setting, formatted for display. Nil for the default.
         var reads: String?
-        /// In the order of the nodes.
+        /// One entry for each node, in the order of `nodes`.
         var replicas: [Replica]
     }
 
@@ -34,7 +34,7 @@ struct StatusPageModel: Codable, Hashable, Sendable {
         var holdsReadLease: Bool
         /// The replica's state, formatted for display.
         var state: String
-        /// How many chosen slots it lacks.
+        /// How many chosen slots the replica lacks.
         var lag: UInt64
         /// The traffic of the node's own clients to this shard.
         var rate: NodeTraffic.Rate?
@@ -51,7 +51,7 @@ struct StatusPageModel: Codable, Hashable, Sendable {
 }
 
 extension StatusPageModel {
-    /// `downSince` and `traffic` are keyed by node name.
+    /// Builds the model as `node` sees the cluster. `downSince` and `traffic` are keyed by node name.
     init(_ status: ClusterStatus, seenFrom node: String, downSince: [String: String], traffic: [String: NodeTraffic]) {
         cluster = status.cluster
         self.node = node
@@ -79,6 +79,7 @@ extension StatusPageModel {
         }
         let rates = status.nodes.compactMap { node in traffic[node.name].map { (node.datacenter, $0.recent.p99Milliseconds) } }
         totals = status.totals
-        findings = (ClusterDiagnosis(status).findings(downSince: downSince) + [ClusterFinding.slowness(rates)].compactMap { $0 }).worstFirst
+        findings =
+            (ClusterDiagnosis(status).findings(downSince: downSince) + [ClusterFinding.slowCommands(rates)].compactMap { $0 }).worstFirst
     }
 }

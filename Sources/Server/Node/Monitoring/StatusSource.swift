@@ -16,7 +16,7 @@ import Glibc
 final class StatusSource: NodeDescriber {
     private struct ShardState {
         let id: ShardID
-        /// Nil without a replica.
+        /// Nil if this node has no replica of the shard.
         let report: ShardReport?
         let remoteLeader: NodeID?
         let load: ShardQueueLengths
@@ -42,7 +42,7 @@ final class StatusSource: NodeDescriber {
     }
 
     var map = StatusDocument.Map()
-    /// 0 while the node does not know it.
+    /// The map's identity, or 0 while the node does not know it.
     var mapIdentity: UInt64 = 0
     private let parts: NodeParts
     private let shards: NodeShards
@@ -161,7 +161,7 @@ final class StatusSource: NodeDescriber {
 /// A snapshot of a node's state. The node's event loops collect it, and the monitoring thread formats it.
 struct NodeReport: Sendable {
     let status: StatusDocument
-    /// In the order of `status.shards`.
+    /// The queue lengths of each shard, in the order of `status.shards`.
     let loads: [ShardQueueLengths]
     let gateway: GatewayStatistics
 }

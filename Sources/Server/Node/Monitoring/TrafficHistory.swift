@@ -8,7 +8,7 @@ package struct TrafficHistory {
         let metrics: CommandLatencyMetrics
         let time: NIODeadline
 
-        /// Divides by the actual elapsed time, since a sample may come from a cached report, or be skipped.
+        /// The rate since `earlier`. It divides by the actual elapsed time, since a sample may come from a cached report, or be skipped.
         func rate(since earlier: Sample, of histogram: (CommandLatencyMetrics) -> DurationHistogram) -> NodeTraffic.Rate {
             NodeTraffic.Rate(histogram(metrics).since(histogram(earlier.metrics)), seconds: Double((time - earlier.time).nanoseconds) / 1e9)
         }
@@ -49,12 +49,12 @@ package struct TrafficHistory {
 package struct NodeTraffic: Codable, Hashable, Sendable {
     package struct Rate: Codable, Hashable, Sendable {
         package var commandsPerSecond = 0.0
-        /// Nil while there are no commands.
+        /// The 99th percentile of latency. Nil if there were no commands.
         var p99Milliseconds: Double?
     }
 
     var stepSeconds = 0
-    /// Oldest first.
+    /// The rate in each sampling interval, oldest first.
     package var steps: [Rate] = []
     /// The rate over the last minute.
     package var recent = Rate()

@@ -1,4 +1,4 @@
-// Several modules include the headers of `timespec` and `stat`, and the compiler may assign their fields to this one.
+// This import looks unused, but the compiler may attribute the fields of `timespec` and `stat` to it: several modules include their header.
 import CDispatch
 import CoreFoundation
 import DecreeClusterFile
@@ -11,7 +11,7 @@ import Foundation
 struct AccessFiles: Sendable {
     let encryption: Encryption?
     private let configurationPath: String
-    /// Taken when the node read these files, so that `watch` notices an edit during the start.
+    /// The files' stamps from when the node first read them, so that `watch` notices an edit made during startup.
     private let firstUserStamps: [FileStamp]
     private let firstCertificateStamps: [FileStamp]
 
@@ -66,7 +66,7 @@ struct AccessFiles: Sendable {
             file: configurationPath, line: nil, text: "\(field): '\(name)' is no path: name the \(subject), or leave the field out")
     }
 
-    /// A relative path in the cluster file is relative to that file's folder.
+    /// Resolves a path from the cluster file. A relative path is relative to that file's folder.
     static func path(_ path: String, besides configurationPath: String) -> String {
         URL(fileURLWithPath: path, relativeTo: URL(fileURLWithPath: configurationPath).deletingLastPathComponent()).path
     }

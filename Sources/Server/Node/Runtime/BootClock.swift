@@ -1,4 +1,4 @@
-// Several modules include the headers of `timespec` and `stat`, and the compiler may assign their fields to this one.
+// This import looks unused, but the compiler may attribute the fields of `timespec` and `stat` to it: several modules include their header.
 import CDispatch
 import DecreePaxos
 import Glibc

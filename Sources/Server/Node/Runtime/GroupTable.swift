@@ -11,13 +11,13 @@ package final class GroupTable {
     private let loopIndex: Int
     var executors: [any CommandExecutor] = []
     private(set) var servers: [ShardServer?] = []
-    /// Nil for the groups of other loops.
+    /// The `ShardAccess` of each group, or nil if another loop owns the group.
     var accesses: [ShardAccess?] = []
     /// The groups whose replicas are closed for a table check or rebuild. Some may already be in this state at startup.
     var reopening: Set<Int> = []
     /// The peers with TCP connections. Kept for replicas that are added later, since the transport reports only changes.
     package var nodesWithStreams: [NodeID]?
-    /// Kept for the replicas that are added later. See `ShardHost.mapIsKnown`.
+    /// The state from `ShardHost.mapIsKnown`, kept for servers that start later.
     var knowsMap = false
     var isDirectoryClaimed: Bool = false
     package weak var gateway: Gateway?
@@ -37,7 +37,7 @@ package final class GroupTable {
 
     func owns(_ ordinal: Int) -> Bool { groups.owners[ordinal] == loopIndex }
 
-    /// Installs or clears a group's server. Storage may already have completions for it, which it gets before its first work.
+    /// Installs or clears a group's server. The server gets any pending storage completions before its first work.
     func set(_ server: ShardServer?, at ordinal: Int) {
         servers[ordinal] = server
         if let nodesWithStreams { server?.connectedPeersChanged(with: nodesWithStreams) }
@@ -47,7 +47,7 @@ package final class GroupTable {
     /// Calls `toServer` if the group has a replica here, and otherwise passes the envelope to its `ShardAccess`.
     package func dispatch(_ envelope: Envelope, _ ordinal: Int, toServer: () -> Void) {
         guard servers[ordinal] == nil else { return toServer() }
-        // A new group bootstraps once all other nodes reply that they have no replica. A removed group must not bootstrap again.
+        // A removed or reopening group must not reply "no replica": peers bootstrap a new group once all other nodes have replied so.
         if !groups.isRemoved(ordinal), !reopening.contains(ordinal) { accesses[ordinal]?.received(envelope) }
     }
 

@@ -12,7 +12,7 @@ package protocol HostPort: AnyObject {
     var now: Instant { get }
     func after(_ span: TimeSpan, _ body: @escaping () -> Void)
 
-    /// Nil unless the replica's files are open.
+    /// Creates the group's server. Returns nil unless the replica's files are open.
     func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer?
     func makeAccess(settings: ShardServer.Settings) -> ShardAccess
     /// The executor that the router gets for a shard of this loop. The simulator wraps it, so that it dies with its process.
@@ -27,7 +27,7 @@ package protocol HostPort: AnyObject {
     /// Reopens a closed replica's files. A failure that `ReopeningResult` does not cover ends the process, as it would at startup.
     func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (ReopeningResult) -> Void)
     func canSetAside(_ shard: ShardDescription) -> Bool
-    /// Stops the timers of a closed server, and deletes its files or sets them aside.
+    /// Stops the timers of a closed server. Deletes its files, or quarantines them if `keepsFiles` is set.
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     /// Deletes the files of a shard that this process never opened.
     func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void)

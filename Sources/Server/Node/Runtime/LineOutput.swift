@@ -96,7 +96,7 @@ package final class LineOutput: Sendable {
             if count > 0 {
                 sent += count
             } else if count < 0, errno == EAGAIN {
-                // Another process that shares the descriptor has made it non-blocking.
+                // Wait until the descriptor is writable: another process that shares it has made it non-blocking.
                 var poll = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
                 _ = Glibc.poll(&poll, 1, -1)
             } else if count == 0 || errno != EINTR {

@@ -25,7 +25,7 @@ final class LocalCommands {
         self.gateway = gateway
     }
 
-    /// `number` must be unique among requests.
+    /// Starts the request, and later fulfills `answer`. `number` identifies the request for `cancel`, and must be unique.
     func execute(_ request: Request, number: UInt64, answer: EventLoopPromise<ServiceReply>) {
         guard waiting.count < Self.waitingMax else {
             return answer.succeed(.failed(.busy("\(waiting.count) commands of this process have no answer yet: nothing has happened")))

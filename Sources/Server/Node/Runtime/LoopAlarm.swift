@@ -16,7 +16,7 @@ final class LoopAlarm {
 
     init(eventLoop: any EventLoop) { self.eventLoop = eventLoop.assumeIsolated() }
 
-    /// Returns a handle for `set`.
+    /// Registers a callback, and returns its handle for `set`.
     func add(_ wake: @escaping () -> Void) -> Int {
         deadlines.append(.distantFuture)
         wakes.append(wake)

@@ -22,7 +22,7 @@ final class LoopReplicas {
     private let elections: ElectionLimiter
     /// The shard whose genesis checksum identifies the cluster. A node without a replica of it does not know the cluster's identity.
     private let identifyingShard: ShardID?
-    /// The timings of the shards that have a replica here.
+    /// The timers of each local replica's server, by ordinal.
     private var timings: [Int: LoopTiming] = [:]
     /// When each shard's previous server was closed. A lease that it granted may still be valid.
     private var closedAt: [Int: Instant] = [:]
@@ -165,7 +165,7 @@ extension LoopReplicas: HostPort {
 
     func report(_ notice: Notice, of server: ShardServer, at ordinal: Int) {
         if notice == .groupBootstrapped || notice == .joined { parts.storage.hold(shard: ordinal) }
-        // `decree apply` asks several times a second, and gets the answers itself.
+        // Log member change requests at debug level: `decree apply` sends several a second, and gets the answers directly.
         let level: Logger.Level = if case .membersWanted = notice { .debug } else { .notice }
         NodeLog.of(server.settings.shard.name, parts.log).log(level: level, "\(NoticeText.of(notice, shards.groups.cluster))")
         publishIdentity(of: server)

@@ -11,7 +11,6 @@ final class LoopRound {
 
     init(eventLoop: any EventLoop) { self.eventLoop = eventLoop.assumeIsolated() }
 
-    /// Adds the shard to the next round.
     func add(_ timing: LoopTiming) {
         requests.append(timing)
         schedule()
@@ -32,7 +31,7 @@ final class LoopRound {
     private func run() {
         isScheduled = false
         isRunning = true
-        // A shard that asks again meanwhile belongs to the next round.
+        // Fix the count first, so that a shard that is added during this loop waits for the next round.
         for _ in 0..<requests.count { requests.removeFirst().iterate() }
         isRunning = false
         while let work = followUps.popFirst() { work() }

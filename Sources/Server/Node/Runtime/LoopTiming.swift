@@ -41,7 +41,7 @@ final class LoopTiming: TimingPort, MachineClocks {
         endIteration?()
     }
 
-    /// Skips `work` if the shard has stopped, since its files are closing and accept no more writes.
+    /// Runs `work` at the end of the round, unless the shard has stopped: its files are then closing, and accept no more writes.
     func runAfterAllShardsEndIteration(_ work: @escaping () -> Void) { round.afterwards { [self] in if !isStopped { work() } } }
 
     func wake(at instant: Instant) { alarm.set(alarmNumber, to: instant) }

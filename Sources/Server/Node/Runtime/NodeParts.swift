@@ -10,7 +10,7 @@ struct NodeParts: Sendable {
     let groups: NodeGroups
     let node: NodeDescription
     let storage: NodeStorage
-    /// One for each loop.
+    /// The queues of storage completions, one for each loop.
     let mailboxes: [StorageMailbox]
     let disk: DiskUsage
     let scripts: ScriptEngine

@@ -21,7 +21,7 @@ final class NodeRuntime {
     private let shards: NodeShards
     private let replicas: LoopReplicas
     let host: ShardHost
-    /// Nil on all loops but the first.
+    /// The peer and client listeners. Nil on all loops but the first.
     private let ports: (peers: PeerTransport, clients: GatewayServer)?
     private let roleStatus: RoleStatus?
     private let sentinel: SentinelWatch?
@@ -97,7 +97,7 @@ final class NodeRuntime {
                 log: { [log = parts.log] in log.notice("\($0)") }))
     }
 
-    /// Fails if a port can't be opened.
+    /// Starts this loop's part of the node. Fails if a port can't be opened.
     func start() -> EventLoopFuture<Void> {
         let this = NIOLoopBound(self, eventLoop: loop.eventLoop)
         mailbox.startNotifying { [eventLoop = loop.eventLoop] in
@@ -115,8 +115,8 @@ final class NodeRuntime {
     /// The peers heard from in the last five seconds, which is longer than most restarts take.
     var heardPeers: Set<NodeID> { shards.transport?.peers(heardWithin: .seconds(5)) ?? [] }
 
-    /// Runs test reads on the shards of `Readiness.doubts`, and on those whose keys may not have arrived yet. `completion` gets nil if the
-    /// node is stopping.
+    /// Runs a test read on each shard in `doubts`, and on each shard whose keys may still be moving to it. `completion` gets the failures,
+    /// or nil if the node is stopping.
     func checkReadiness(doubts: [String: String], completion: @escaping (Readiness.Gaps?) -> Void) {
         guard let router = shards.router else { return completion(nil) }
         let doubts = doubts.merging(
@@ -148,7 +148,7 @@ final class NodeRuntime {
         ports?.peers.usePeers(of: groups.cluster)
         gateway.pubSub?.setPeers(nodes: groups.cluster.nodes.map(\.id))
         host.prepare(groups)
-        // From now on the status names the new nodes, and they may fetch the file.
+        // Publish the file now: the status already lists the new nodes, and they may fetch it.
         gateway.clusterFileText = fileText
     }
 
@@ -162,7 +162,7 @@ final class NodeRuntime {
         return EventLoopFuture.whenAllComplete(moves, on: loop.eventLoop).flatMapThrowing { for result in $0 { try result.get() } }
     }
 
-    /// Runs on the first loop. The node stops accepting requests, hands leadership over, and answers the requests in flight.
+    /// Stops accepting requests, hands leadership over, and answers the requests in flight. Call this on the first loop.
     func leave(completion: @escaping () -> Void) {
         roleStatus?.stop()
         sentinel?.stop()
@@ -185,7 +185,7 @@ final class NodeRuntime {
         mailbox.stopNotifying()
         replicas.stop()
         localCommands.stop()
-        // A completion that is never called would leak the whole node, since it retains its own owners.
+        // Fail all pending work. An uncalled completion is part of a retain cycle, and would leak the whole node.
         for server in shards.servers { server.abandonOperatorTasks() }
         for access in shards.table.accesses { access?.failUnansweredCommands() }
         return ports?.peers.stop() ?? loop.eventLoop.makeSucceededVoidFuture()

@@ -22,7 +22,7 @@ final class NodeRuntimeHandle: Sendable {
     private let loops: LoopSet
     private let runtimes: [NIOLoopBound<NodeRuntime>]
     private let parts: NodeParts
-    /// Nil once the node stops.
+    /// The current groups, or nil once the node is stopping.
     private let groups: Mutex<NodeGroups?>
 
     private init(group: MultiThreadedEventLoopGroup, loops: LoopSet, runtimes: [NIOLoopBound<NodeRuntime>], parts: NodeParts) {
@@ -37,7 +37,7 @@ final class NodeRuntimeHandle: Sendable {
 
     private var first: NIOLoopBound<NodeRuntime> { runtimes[LoopPlacement.first] }
 
-    /// Throws if a port can't be opened.
+    /// Creates the event loops, and starts the node on them. Throws if a port can't be opened.
     static func start(
         _ parts: NodeParts, map: ClusterMap?, clientsMax: Int, users: Users, awaitsUsers: Bool
     ) async throws -> NodeRuntimeHandle {
@@ -139,7 +139,7 @@ final class NodeRuntimeHandle: Sendable {
         return if case .done = reply { true } else { false }
     }
 
-    /// A failure may leave some of the ports closed.
+    /// Rebinds the ports whose addresses changed. A failure may leave some of them closed.
     func movePorts(from former: NodeDescription, to next: NodeDescription) async throws(ExitFailure) {
         do { try await first.eventLoop.flatSubmit { [first] in first.value.movePorts(from: former, to: next) }.get() } catch {
             throw .unavailable("\(error)")
@@ -150,7 +150,7 @@ final class NodeRuntimeHandle: Sendable {
 
     func mapIsKnown(isDirectoryClaimed: Bool) async { await onEveryLoop { $0.host.mapIsKnown(isDirectoryClaimed: isDirectoryClaimed) } }
 
-    /// Replaces the reply to `DECREE CONFIG`.
+    /// Sets the text that `DECREE CONFIG` returns.
     func show(fileText: String) async { await onEveryLoop { $0.gateway.clusterFileText = fileText } }
 
     /// Runs `work` on each loop in turn. The first loop goes first, since it forwards messages to the other loops' groups.
@@ -158,7 +158,6 @@ final class NodeRuntimeHandle: Sendable {
         for runtime in runtimes { try? await runtime.eventLoop.submit { work(runtime.value) }.get() }
     }
 
-    /// Replaces the ACL users.
     func use(_ users: Users, endsWait: Bool = true) -> EventLoopFuture<Void>? {
         facts.users = users
         // Hold the lock, so that nothing is submitted to an event loop that has shut down.
@@ -177,21 +176,21 @@ final class NodeRuntimeHandle: Sendable {
 
     func heardPeers() async -> Set<NodeID> { await askFirstLoop { $0.heardPeers } ?? [] }
 
-    /// Nil once the node has stopped.
+    /// Runs `question` on the first loop, and returns its result. Returns nil once the node has stopped.
     private func askFirstLoop<Value: Sendable>(_ question: @escaping @Sendable (NodeRuntime) -> Value) async -> Value? {
         // Hold the lock, so that nothing is submitted to an event loop that has shut down.
         let answer = groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in question(first.value) } }
         return try? await answer?.get()
     }
 
-    /// May be called on any thread.
+    /// Collects the node's status and statistics. May be called on any thread.
     func report() -> EventLoopFuture<NodeReport> {
         let report = first.eventLoop.makePromise(of: NodeReport.self)
         first.eventLoop.execute { [first] in first.value.describer.report(of: first.value.gateway) { report.succeed($0) } }
         return report.futureResult
     }
 
-    /// Nil if the node stops. May be called on any thread.
+    /// Runs `NodeRuntime.checkReadiness` on the first loop. The result is nil if the node is stopping. May be called on any thread.
     func checkReadiness(doubts: [String: String]) -> EventLoopFuture<Readiness.Gaps?> {
         let missing: EventLoopPromise<Readiness.Gaps?> = first.eventLoop.makePromise()
         first.eventLoop.execute { [first] in

@@ -15,7 +15,7 @@ final class NodeShards: LoopMember {
     let table: GroupTable
     private let mailbox: StorageMailbox
     weak var host: ShardHost?
-    /// Only the first loop has these.
+    /// This property and the next three are set only on the first loop.
     unowned var transport: PeerTransport?
     weak var roleStatus: RoleStatus?
     weak var gaps: UnreachableShardProbe?
@@ -64,7 +64,7 @@ final class NodeShards: LoopMember {
         if mailbox.setAwaitedCompletions(server.awaitedCompletions, ofShard: ordinal) { deliver() }
     }
 
-    /// A message for a shard that the cluster file does not have is dropped.
+    /// Delivers a peer's message to its shard, on the loop that owns it. Drops the message if the shard is unknown.
     func received(_ envelope: Envelope, _ shard: ShardID) {
         guard let ordinal = table.groups.ordinals[shard] else { return }
         guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(envelope, shard) } }

@@ -34,7 +34,7 @@ final class NodeStorage: Sendable {
     private struct Opener: Sendable {
         let directory: String
         let node: NodeDescription
-        /// One for each event loop.
+        /// The completion queues, one for each event loop.
         let mailboxes: [StorageMailbox]
         let cacheBudget: CacheBudget
         let writeBudget = WriteMemoryBudget(memoryLimit: MemoryLimit.ofProcess.byteCount)
@@ -62,7 +62,7 @@ final class NodeStorage: Sendable {
             }
         }
 
-        /// Opens a replica at startup. Nil if it was set aside, or if it needs a long check.
+        /// Opens a replica at startup. Returns nil if the replica was quarantined, or needs a long check.
         func openAtStart(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, verdict: StartVerdict?)
             throws(StorageError) -> Replica?
         {
@@ -79,16 +79,16 @@ final class NodeStorage: Sendable {
             }
         }
 
-        /// The handler that defers long checks. The map gets none: the node can't serve without it, and so waits for its check.
+        /// Returns the handler that defers long checks. Nil for the map: the node can't serve without the map, so it waits for that check.
         private func startupCheckHandler(of ordinal: Int, _ groups: NodeGroups) -> StorageEnvironment.IntegrityCheckHandler? {
             groups.all[ordinal].isMap ? nil : checks.startupCheckHandler(of: ordinal)
         }
 
-        /// Sets a damaged replica aside, if that is allowed. Returns true if an empty replica may now replace it.
+        /// Quarantines a damaged replica, if that is allowed. Returns true if an empty replica may now replace it.
         func trySetAside(_ shard: ShardDescription, of cluster: ClusterDescription, after error: StorageError) -> Bool {
             guard error.kind == .damaged, folders.setsAside(damaged: shard, of: cluster) else { return false }
             do throws(StorageError) {
-                let path = try folders.setAside(shard)
+                let path = try folders.quarantine(shard)
                 NodeLog.of(shard.name, log).error("\(error.cause); the replica is set aside in \(path), and an empty one takes its place")
                 return true
             } catch {
@@ -158,7 +158,7 @@ final class NodeStorage: Sendable {
                 onOperatorNotice: { shardLog.warning("\($0)") })
         }
 
-        /// The process exits without a retry, a reply or cleanup. The next start recovers from the files.
+        /// Exits the process without a retry, a reply or cleanup. The next start recovers from the files.
         func exit(after error: StorageError) -> Never {
             log.critical("\(error)")
             LineOutput.standardError.flush()
@@ -246,7 +246,7 @@ final class NodeStorage: Sendable {
                     do throws(StorageError) {
                         if postponed.contains(ordinal) { keys = try StoredKeyLookup(StoredReplica(directory: path)) }
                     } catch {
-                        // The ranges of the other shards still have to be checked.
+                        // Skip a damaged replica, and still check the ranges of the other shards.
                         guard error.kind == .damaged else { throw error }
                         continue
                     }
@@ -315,7 +315,7 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// The shards that have a replica on the node.
+    /// The indexes in `cluster.shards` of the shards that have a replica on the node.
     static func ordinals(_ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription) -> [Int] {
         cluster.shards.indices.filter { hasReplica(of: cluster.shards[$0], directory, cluster, node) }
     }
@@ -376,11 +376,11 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// `HostPort.reopenReplica`. Calls `completion` on another thread, unless the node stops meanwhile.
+    /// Reopens a closed replica's files. Calls `completion` on another thread, unless the node stops meanwhile.
     func reopenReplica(ofShard ordinal: Int, of groups: NodeGroups, completion: @escaping @Sendable (ReopeningResult) -> Void) {
         let shard = groups.all[ordinal]
         if checks.stopReason(of: ordinal) != nil { return completion(.stopped) }
-        // Reopening would replace a replica whose directory has vanished with an empty one.
+        // Exit if the ledger has vanished, since reopening would silently create an empty replica.
         let ledgerPath = opener.folders.path(of: shard) + "/ledger.sqlite"
         if access(ledgerPath, F_OK) != 0 {
             opener.exit(after: StorageError(.inputOutput, "\(ledgerPath) disappeared while in use: put it back, and start again"))
@@ -432,7 +432,7 @@ final class NodeStorage: Sendable {
 
     func canSetAside(_ shard: ShardDescription) -> Bool { opener.folders.canSetAside(shard) }
 
-    /// Closes a replica, and deletes its files or sets them aside. Calls `completion` on another thread.
+    /// Closes a replica, and deletes or quarantines its files. Calls `completion` on another thread.
     func removeReplica(
         ofShard ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void
     ) {
@@ -440,13 +440,13 @@ final class NodeStorage: Sendable {
             let (shard, replica) = (groups.all[ordinal], replicas.withLock { $0.removeValue(forKey: ordinal) })
             guard replica != nil || checks.stopReason(of: ordinal) != nil else { return completion(.success(())) }
             replica?.close()
-            // Replicas that the map has moved away keep their share of the budget until they are removed too.
+            // Redivide the write budget. Open replicas that the map no longer assigns here keep their share until they are removed too.
             let remaining = replicas.withLock { Array($0.values) }
             let openCount = remaining.count { !$0.shard.isMap }
             writeBudget.divide(amongReplicas: max(openCount, opener.assignedCount(in: groups.cluster)))
             let result = Result { () throws(StorageError) in
                 guard keepsFiles else { return try opener.folders.delete(shard) }
-                let path = try opener.folders.setAside(shard)
+                let path = try opener.folders.quarantine(shard)
                 checks.remove(ordinal)
                 let what = replica == nil ? "the damaged replica" : "the group has replaced this replica, which"
                 NodeLog.of(shard.name, opener.log).warning("\(what) is set aside in \(path)")

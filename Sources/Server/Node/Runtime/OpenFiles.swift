@@ -6,9 +6,9 @@ package struct OpenFiles: Hashable, Sendable {
     /// Reserved for peers, for unknown connections to the peers' port (`TransportLimits.inboundConnectionsMax`), for the operator's tools
     /// (`GatewayLimits.reservedConnectionsMax`), and for what every process has open.
     private static let reserved = 352
-    /// Reserved for each shard: its files, and those that are open while a snapshot of it is made.
+    /// Descriptors reserved for each shard: its files, and those that are open while a snapshot of it is made.
     private static let reservedPerShard = 16
-    /// Reserved for each event loop but the first: its selector's descriptors, and its pipe.
+    /// Descriptors reserved for each event loop but the first: those of its selector and its pipe.
     private static let reservedPerLoop = 6
 
     /// The descriptors that SwiftNIO opens for an event loop: epoll, an eventfd and a timerfd.

@@ -33,11 +33,11 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     private let ordinal: Int
     private let owner: Int
     private unowned let shards: NodeShards
-    /// Cached from the latest reply, since only the owner's loop may query the shard.
+    /// Whether this node has the shard's table. Cached from the latest reply, since only the owning loop may query the shard.
     private(set) var hasLocalTable: Bool = false
     private var reads: SharedReads?
 
-    // The loop that owns the shard reports these.
+    // Always empty: the loop that owns the shard reports its waiting commands.
     var waitingCommands: [WaitingCommand] { [] }
 
     init(_ ordinal: Int, from shards: NodeShards) {
@@ -46,7 +46,7 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
         owner = shards.owners[ordinal]
     }
 
-    /// Equivalent to `ask`, but with fewer closures, since most of a node's commands take this path.
+    /// Runs the command on the owning loop. It inlines `ask` to save closures, since most of a node's commands take this path.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         let loop = shards.loop
         let caller = NIOLoopBound(Caller(shard: self, completion: completion), eventLoop: loop.eventLoop)

@@ -10,7 +10,7 @@ package struct ProcessControl: Sendable {
         case recover
     }
 
-    /// May be called on any thread.
+    /// Sends a request to the process. May be called on any thread.
     let request: @Sendable (Request) -> Void
     /// The report of this process's last recovery, or why it failed.
     let recovery: Result<[String], ExitFailure>?

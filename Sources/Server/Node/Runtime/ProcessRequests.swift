@@ -24,7 +24,7 @@ struct ProcessRequests {
         }
     }
 
-    /// May be called on any thread.
+    /// A closure that queues a request. It may be called on any thread.
     var add: @Sendable (Request) -> Void { { [sink] in sink.yield($0) } }
 
     /// Waits for the next request.

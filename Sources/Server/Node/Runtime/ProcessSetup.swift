@@ -4,7 +4,7 @@ import DecreeSQLite
 import DecreeStatus
 import Foundation
 
-/// Guards a server against the state that its process inherits.
+/// Startup steps that protect a server from inherited process state: closed standard streams, signal handlers and thread limits.
 package enum ProcessSetup {
     /// The command line, including the program's name. Empty if it can't be found.
     ///
@@ -30,7 +30,7 @@ package enum ProcessSetup {
     package static func requireThreads() {
         // Two more threads watch signals and standard input.
         do throws(ExitFailure) { try ThreadReservation.keeping(ThreadReservation.countForDispatch + 2) {} } catch {
-            // `LineOutput` needs a thread itself.
+            // Write directly, since `LineOutput` needs a thread itself.
             try? FileHandle.standardError.write(contentsOf: Data((LogLine.of(error) + "\n").utf8))
             exit(error.code)
         }
@@ -45,7 +45,7 @@ package enum ProcessSetup {
         // With these ignored, a write to a closed pipe or past the file size limit just returns an error.
         signal(SIGPIPE, SIG_IGN)
         signal(SIGXFSZ, SIG_IGN)
-        // This is sent on log rotation, or when the terminal closes.
+        // SIGHUP is sent on log rotation, or when the terminal closes.
         signal(SIGHUP, SIG_IGN)
     }
 }

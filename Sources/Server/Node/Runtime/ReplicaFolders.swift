@@ -5,14 +5,14 @@ package import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// Deletes the directories of replicas that their groups no longer need, and sets aside unusable ones. The node must hold its lock.
+/// Deletes the directories of replicas that are no longer needed, and quarantines unusable ones. The node must hold its directory lock.
 package struct ReplicaFolders: Sendable {
     let directory: String
     private let files: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
 
     /// Marks a directory that is being deleted. It can't clash with a shard's name, which never has a dot.
     private static let removedSuffix = ".removed"
-    /// How many copies of one shard may be set aside. A failing disk would otherwise fill up with them.
+    /// How many copies of one shard may be quarantined. A failing disk would otherwise fill up with them.
     private static let setAsideMax = 3
 
     package init(in directory: String) { self.directory = directory }
@@ -45,7 +45,7 @@ package struct ReplicaFolders: Sendable {
         for name in names where name.hasSuffix(Self.removedSuffix) { try? FileManager.default.removeItem(atPath: "\(directory)/\(name)") }
     }
 
-    // MARK: Setting aside
+    // MARK: Quarantine
 
     /// Whether an empty replica may replace this damaged one. The map needs no other replica, since it restarts from the node's copy.
     func setsAside(damaged shard: ShardDescription, of cluster: ClusterDescription) -> Bool {
@@ -53,15 +53,15 @@ package struct ReplicaFolders: Sendable {
         return cluster.settings.replacement == .automatic || (try? ReplicaDirectory.hasLostLedger(path(of: shard), files)) == true
     }
 
-    /// False if the directory is on its own volume, since the new replica would land on another disk, or if too many copies are set aside.
+    /// False if the replica has its own volume, since its replacement would land on another disk, or if too many copies are quarantined.
     package func canSetAside(_ shard: ShardDescription) -> Bool {
         let count = ReplicaPaths.setAside(in: directory).count { ReplicaPaths.isReplica("\($0)/\(shard.folder)") }
         return count < Self.setAsideMax && files.fileIdentity(of: path(of: shard))?.device == files.fileIdentity(of: directory)?.device
     }
 
-    /// Moves a closed replica aside, and returns its new path.
-    func setAside(_ shard: ShardDescription) throws(StorageError) -> String {
-        // If the replica never had an entry, its replacement may still take part in the bootstrap.
+    /// Moves a closed replica into a new `set-aside.TIME` folder, and returns its new path.
+    func quarantine(_ shard: ShardDescription) throws(StorageError) -> String {
+        // Mark only a replica that had entries as a former member. Otherwise its replacement may still take part in the bootstrap.
         if !shard.isMap, try ReplicaSalvage(replicaDirectory: path(of: shard)).lastRecoverableSlot > .none { try held.add([shard.name]) }
         let root = "\(directory)/\(ReplicaPaths.setAsidePrefix)\(WallClock.microseconds() / 1000)"
         let moved = "\(root)/\(shard.folder)"

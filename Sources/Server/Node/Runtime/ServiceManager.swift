@@ -1,4 +1,4 @@
-// Several modules include the headers of `timespec` and `stat`, and the compiler may assign their fields to this one.
+// This import looks unused, but the compiler may attribute the fields of `timespec` and `stat` to it: several modules include their header.
 import CDispatch
 import DecreeSharding
 import Glibc
@@ -8,7 +8,7 @@ package struct ServiceManager: Hashable, Sendable {
     /// A path, or a name in Linux's abstract namespace with '@' in place of the leading zero byte.
     private let socketPath: String
 
-    /// Nil without `NOTIFY_SOCKET`.
+    /// The manager that `NOTIFY_SOCKET` names, or nil if that variable is not set.
     static var ofThisProcess: ServiceManager? { getenv("NOTIFY_SOCKET").flatMap { ServiceManager(socketPath: String(cString: $0)) } }
 
     /// Nil if the path is not a valid socket name.
@@ -17,7 +17,7 @@ package struct ServiceManager: Hashable, Sendable {
         self.socketPath = socketPath
     }
 
-    /// Returns false if the message is not delivered. The service manager may then end this process.
+    /// Reports readiness. Returns false if the message is not delivered, in which case the service manager may end this process.
     func notifyReady() -> Bool { send("READY=1", waits: true) }
     func notifyStopping() { _ = send("STOPPING=1\nSTATUS=hands leadership over, and answers what is under way", waits: true) }
 

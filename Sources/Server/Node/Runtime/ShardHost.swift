@@ -18,11 +18,11 @@ package final class ShardHost {
     private let otherLoops: (any OtherLoopsPort)?
     /// The completion of each pending addition or removal of a replica, by the group's ordinal.
     private var changes: [Int: (AdministrationReply) -> Void] = [:]
-    /// The replicas that could not be set aside. Without this, each further introduction would close and reopen them.
+    /// The replicas whose quarantine failed. They are remembered, or each introduction from a peer would close and reopen them again.
     private var unmovable: Set<Int> = []
     private var reopenings: [Int: ReopeningBackoff] = [:]
     /// The replicas that stay closed, since they are damaged beyond repair.
-    private var stopped: Set<Int> = []
+    private var damagedOrdinals: Set<Int> = []
 
     private static let busy = AdministrationReply.refused("BUSY a replica of this shard is being added or removed; try again")
 
@@ -50,7 +50,7 @@ package final class ShardHost {
     private var groups: NodeGroups { table.groups }
     private var cluster: ClusterDescription { table.groups.cluster }
 
-    /// In the order of the cluster's shards.
+    /// The executor of each shard, in the order of the cluster's shards.
     package var executors: [any CommandExecutor] { cluster.shards.map { executor($0.id) } }
 
     private func executor(_ id: ShardID) -> any CommandExecutor { table.executors[groups.ordinal(id)] }
@@ -80,7 +80,7 @@ package final class ShardHost {
         table.gateway?.shardsChanged()
     }
 
-    /// Call this once the node has read the map from its group, and runs with it. Until then it may have only an outdated cluster file.
+    /// Tells the servers that the node has read and adopted the cluster map. Until then it may have only an outdated cluster file.
     /// `isDirectoryClaimed` is false until `DirectoryClaim` finds this directory in the map.
     package func mapIsKnown(isDirectoryClaimed: Bool) {
         table.knowsMap = true
@@ -121,7 +121,7 @@ package final class ShardHost {
             splitAndMergeHistory: cluster.history)
     }
 
-    /// Does nothing unless the replica's files are open.
+    /// Starts the group's server. Does nothing unless the replica's files are open.
     private func startServer(_ ordinal: Int) {
         table.accesses[ordinal]?.attachReplica(
             { port.makeServer(ordinal, settings: settings(ordinal), client: $0) },
@@ -141,7 +141,7 @@ package final class ShardHost {
         switch event {
         case .notice(let notice): port.report(notice, of: server, at: ordinal)
         case .problem(let problem): port.report(problem, of: server.settings.shard)
-        // `ShardAccess` passes these on.
+        // `ShardAccess` forwards key changes to the gateway.
         case .keysChanged: break
         case .needsRole(let isWitness): later { $0.addReplica(ordinal, isWitness: isWitness) { _ in } }
         case .replaced: later { $0.setAside(ordinal) }
@@ -183,7 +183,7 @@ package final class ShardHost {
             end(ordinal, .done)
         case .postponed: openAgain(ordinal)
         case .stopped:
-            stopped.insert(ordinal)
+            damagedOrdinals.insert(ordinal)
             table.accesses[ordinal]?.hasLostOnlyReplica = cluster.nodes(of: groups.all[ordinal]) == [node]
             end(ordinal, .done)
         }
@@ -196,7 +196,7 @@ package final class ShardHost {
         }
         remove(ordinal, keepsFiles: true) { [unowned self] reply in
             if case .done = reply {
-                stopped.remove(ordinal)
+                damagedOrdinals.remove(ordinal)
                 table.reopening.remove(ordinal)
                 table.accesses[ordinal]?.hasLostOnlyReplica = false
             }
@@ -204,7 +204,7 @@ package final class ShardHost {
         }
     }
 
-    /// Replaces a former member's replica with an empty one. If the files can't be moved, they are reopened.
+    /// Quarantines a replica that its group has replaced, and creates an empty one. If the files can't be moved, they are reopened.
     private func setAside(_ ordinal: Int) {
         guard changes[ordinal] == nil, !unmovable.contains(ordinal), port.canSetAside(groups.all[ordinal]) else { return }
         remove(ordinal, keepsFiles: true) { [unowned self] reply in
@@ -228,7 +228,7 @@ extension ShardHost: NodeAdministrator {
 
     package func removeReplica(ofRemovedShard shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void) {
         if let ordinal = groups.ordinals[shard.id] { return removeReplica(ordinal, completion: completion) }
-        // This process started without the shard.
+        // The shard was removed before this process started, so it has no open replica. Only delete its folder.
         port.removeFolder(of: shard) { result in
             if case .failure(let error) = result { completion(.refused("ERR \(error)")) } else { completion(.done) }
         }
@@ -238,8 +238,8 @@ extension ShardHost: NodeAdministrator {
         port.perform(request, completion: completion)
     }
 
-    /// Adds a replica of the group. Without `isWitness`, the cluster file decides the role. With it, an empty non-member is recreated if an
-    /// outdated file gave it the other role.
+    /// Adds a replica of the group. If `isWitness` is nil, the cluster file decides whether it is a witness. Otherwise an existing replica
+    /// that is empty, not a member, and got the other role from an outdated file is recreated.
     package func addReplica(_ ordinal: Int, isWitness: Bool? = nil, completion: @escaping (AdministrationReply) -> Void) {
         if let otherLoops, !table.owns(ordinal) {
             return otherLoops.askOwner(
@@ -248,7 +248,7 @@ extension ShardHost: NodeAdministrator {
         let addOnceRemoved: (AdministrationReply) -> Void = { [unowned self] reply in
             if case .done = reply { addReplica(ordinal, isWitness: isWitness, completion: completion) } else { completion(reply) }
         }
-        if stopped.contains(ordinal) { return setAside(stopped: ordinal, completion: addOnceRemoved) }
+        if damagedOrdinals.contains(ordinal) { return setAside(stopped: ordinal, completion: addOnceRemoved) }
         if let report = table.servers[ordinal]?.report {
             guard isWitness == !report.incarnation.isWitness, report.role == .notMember, report.lastSlotInLog == .none else {
                 return completion(.done)
@@ -274,7 +274,7 @@ extension ShardHost: NodeAdministrator {
         if let otherLoops, !table.owns(ordinal) {
             return otherLoops.askOwner(of: ordinal, { $0.removeReplica(ordinal, completion: $1) }, completion: completion)
         }
-        if stopped.contains(ordinal) { return setAside(stopped: ordinal, completion: completion) }
+        if damagedOrdinals.contains(ordinal) { return setAside(stopped: ordinal, completion: completion) }
         guard let server = table.servers[ordinal] else { return completion(table.reopening.contains(ordinal) ? Self.busy : .done) }
         guard server.report.isRemovedFromGroup || groups.isRemoved(ordinal) else {
             return completion(.refused("ERR the group needs this replica, or has not said yet that it does not: see decree apply"))

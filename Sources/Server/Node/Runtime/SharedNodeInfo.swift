@@ -14,7 +14,7 @@ final class SharedNodeInfo: Sendable {
     /// The age of the newest backup. Nil if no backup is known, or if its time is implausible by this node's clock.
     var backupAge: BackupAge? { newestBackup.withLock { $0 }.flatMap { BackupAge(until: $0, now: WallClock.microseconds() / 1000) } }
 
-    /// `time` comes from the map: the newest backup has all writes up to then. It is in milliseconds since 1970.
+    /// Records that the newest backup has all writes up to `time`, which comes from the map and is in milliseconds since 1970.
     func noteBackup(until time: UInt64) { newestBackup.withLock { $0 = time } }
 
     var users: Users {

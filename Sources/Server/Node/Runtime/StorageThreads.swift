@@ -11,7 +11,7 @@ struct StorageThreads {
         let table: SerialQueue
         let writer: SerialQueue
         let snapshots: SerialQueue
-        /// For long reads.
+        /// The queue for long reads.
         let reader: SerialQueue
 
         /// Returns once everything that was enqueued is done.
@@ -28,7 +28,7 @@ struct StorageThreads {
     /// Ledger threads mostly wait for syncs, so there are more of them. Each of the others keeps a core busy.
     private static let ledgerThreadsMax = 16
     private static let threadsMax = 8
-    /// Kept low, since each reader may hold a reply of the maximum size.
+    /// The limit on threads for long reads. It is low, since each of them may hold a reply of the maximum size.
     private static let readerThreadsMax: Int = 2
 
     init() throws(StorageError) {
@@ -44,7 +44,6 @@ struct StorageThreads {
         self.timer = timer
     }
 
-    /// Creates the queues for one replica.
     func makeQueues() -> Queues {
         Queues(
             ledger: SerialQueue(ledgers), table: SerialQueue(tables), writer: SerialQueue(writers), snapshots: SerialQueue(snapshots),

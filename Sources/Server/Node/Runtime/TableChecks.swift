@@ -32,7 +32,7 @@ final class TableChecks: Sendable {
     var ordinals: [Int] { checks.withLock { $0.keys.sorted() } }
     var isStopping: Bool { stopping.load(ordering: .relaxed) }
 
-    /// Nil unless the check has begun.
+    /// Describes the progress of the replica's check. Nil until the check has begun.
     func progress(of ordinal: Int) -> String? { checks.withLock { $0[ordinal]?.progress } }
 
     func add(_ ordinal: Int, table path: String?) { checks.withLock { $0[ordinal] = Check(path: path) } }
@@ -51,7 +51,7 @@ final class TableChecks: Sendable {
     /// Records that the replica is open again, or gone.
     func remove(_ ordinal: Int) { checks.withLock { $0[ordinal] = nil } }
 
-    /// The handler for startup. It declines a long check or repair, and records the replica to be opened later.
+    /// Returns the integrity check handler for startup. It declines a long check or repair, and records the replica to be opened later.
     func startupCheckHandler(of ordinal: Int) -> StorageEnvironment.IntegrityCheckHandler {
         { [self] progress in
             if progress.tableBytes <= Self.bytesAtStartMax { return true }
@@ -75,7 +75,7 @@ final class TableChecks: Sendable {
         }
     }
 
-    /// Runs an opening on another thread, unless the node stops before its turn.
+    /// Runs `opening` on a background thread, unless the node stops first.
     func enqueue(_ opening: @escaping @Sendable () -> Void) { openings.addOperation { [self] in if !isStopping { opening() } } }
 
     /// Interrupts the running checks. The next start runs the unfinished ones again.

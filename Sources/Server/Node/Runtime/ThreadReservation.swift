@@ -3,8 +3,8 @@ import DecreeNodeDirectory
 import DecreeSQLite
 import DecreeStorage
 
-/// Reserves idle threads in place of those that Dispatch and NIO will start later. Neither library reports a failure to create a thread:
-/// Dispatch retries forever, and NIO traps.
+/// Starts idle placeholder threads, so that Dispatch and NIO can create theirs later within the thread limit. Neither library reports a
+/// failure to create a thread: Dispatch retries forever, and NIO traps.
 enum ThreadReservation {
     /// What Dispatch needs to make progress: its manager, a thread for tasks, and two for queues such as that of the log.
     static let countForDispatch = 4

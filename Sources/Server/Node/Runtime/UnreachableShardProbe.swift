@@ -5,8 +5,8 @@ import DecreeRouting
 import DecreeSharding
 import NIOCore
 
-/// Finds the shards that do not answer this node, for the Sentinel and the status. As in `Readiness`, a test read decides, but only for
-/// shards in doubt, since reads would keep idle shards awake. Confined to the transport's event loop.
+/// Finds the shards that do not answer this node, for the Sentinel and the status. As in `Readiness`, it uses test reads, but only on
+/// suspect shards, since reads would keep idle shards awake. Confined to the transport's event loop.
 final class UnreachableShardProbe {
     private static let interval: TimeAmount = .seconds(1)
 
@@ -33,7 +33,7 @@ final class UnreachableShardProbe {
     /// probes, since one may have hit a handover that has since finished.
     var unservedSources: [String: String] { shards.router?.keyMoveSourceByDestination.filter { failedProbes[$0.key] ?? 0 > 1 } ?? [:] }
 
-    /// - Parameter peers: nil if the node reaches too few peers to compare itself with them. It then checks only keys that are moving.
+    /// Starts a probe if one is due. `peers` is nil if too few are reachable to compare with. Only moving keys are probed then.
     func checkIfDue(reaching peers: Set<NodeID>?, hasPeerWithGaps: Bool) {
         guard shards.loop.eventLoop.now >= nextCheck else { return }
         nextCheck = .distantFuture
@@ -46,7 +46,7 @@ final class UnreachableShardProbe {
                 led: moving.filter { own.server($0)?.report.role == .leader }.map { own.groups.all[$0].name })
         } completion: { [self] (loops: [LoopState]) in
             let current = Set(loops.flatMap(\.doubted)).union(awaited)
-            // Probe only doubts that last two checks, since an election is over by then. A peer with gaps has already waited that long.
+            // Probe only shards suspected twice in a row, which outlasts an election. A peer that reports failures has already waited.
             let lasting = hasPeerWithGaps ? current : doubted.intersection(current)
             doubted = current
             guard !lasting.isEmpty, let router = shards.router else { return found([], led: []) }
@@ -64,7 +64,7 @@ final class UnreachableShardProbe {
         shards.owners.indices.filter(shards.owns).compactMap { ordinal -> String? in
             let shard = shards.groups.all[ordinal]
             guard let report = shards.server(ordinal)?.report else {
-                // Only a shard's replicas see that it has no leader. Without a read, this node would look healthier, and get all clients.
+                // Only replicas see that a shard has no leader. Without a probe, this node would look healthier, and get all clients.
                 return !hasPeerWithGaps && reached.isSuperset(of: shards.groups.cluster.nodes(of: shard)) ? nil : shard.name
             }
             guard let leader = report.leader, reached.contains(leader), report.ledgerStallDuration == nil,

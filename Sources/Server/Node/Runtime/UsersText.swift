@@ -99,7 +99,7 @@ struct UsersText {
 
     private func parsed<Value>(by parse: (String) throws(UsersFileError) -> Value) throws(ConfigurationProblem) -> Value {
         do { return try parse(text) } catch {
-            // The hint counts columns as the file has them, and a block of YAML has lost its indentation.
+            // Reread the file for the hint about invisible characters: `text` has lost its YAML indentation, so its columns would be wrong.
             throw InvisibleCharacters(in: (try? FileText.read(path)) ?? "", file: path).addingHint(to: problem(error))
         }
     }
