@@ -16,9 +16,9 @@ package enum DataPath: Hashable {
     case backup(String)
     /// The directory of a continuous backup, or of one of its generations.
     case followed(String)
-    /// A table that can be used by itself. `caveat` says what it may lack.
+    /// A single table file that is usable without other files. `caveat` warns of what it may lack.
     case file(String, caveat: String?)
-    /// A table whose last writes are in files that the tools can't match to it.
+    /// A single table file whose latest writes are in separate log files, which the tools can't pair with it.
     case tableWithoutLog(String)
 
     package init(_ given: String) throws(ExitFailure) {
@@ -39,7 +39,7 @@ package enum DataPath: Hashable {
         if ReplicaPaths.isReplica(path) { return .replica(path) }
         if (try? ReplicaPaths.all(in: path)) != nil { return .node(path) }
         if names.contains(where: { $0.contains(".sqlite") }) { return .backup(path) }
-        // A generation may have been renamed. Any other folder counts as a node's, so the tools report that it holds no replica.
+        // A renamed generation is recognized by its manifest. Treat any other folder as a node's, so the error says that it has no replica.
         return try FollowManifest.all(in: path).isEmpty ? .node(path) : .followed(path)
     }
 
@@ -73,7 +73,7 @@ package enum DataPath: Hashable {
         return .file(path, caveat: isNodesTable ? "\(given) is a copy of a node's table, and may lack its last writes" : nil)
     }
 
-    /// Whether the file belongs to the replica in use. A previous table, or one next to a damaged ledger, can only be read by itself.
+    /// Whether the file is the replica's ledger or current table. An older table, or one beside a damaged ledger, is read as a single file.
     private static func isPart(_ name: String, ofReplica folder: String) -> Bool {
         guard name.hasPrefix("table") else { return name.hasPrefix("ledger.sqlite") }
         guard let current = try? StoredReplica(directory: folder).tablePath else { return false }

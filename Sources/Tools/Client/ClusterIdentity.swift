@@ -19,12 +19,12 @@ package struct ClusterIdentity {
         mapIdentity = nodes.lazy.compactMap { $0.map?.identity }.first
     }
 
-    package func fits(_ other: ClusterIdentity) -> Bool {
+    package func mayBeSameCluster(as other: ClusterIdentity) -> Bool {
         name == other.name && geneses.allSatisfy { other.geneses[$0] ?? $1 == $1 }
             && (mapIdentity == nil || other.mapIdentity == nil || mapIdentity == other.mapIdentity)
     }
 
-    /// Adds the groups that have started since this identity was taken.
+    /// Adds the geneses of groups that have started since this identity was recorded.
     mutating func learn(from other: ClusterIdentity) {
         geneses.merge(other.geneses) { own, _ in own }
         mapIdentity = mapIdentity ?? other.mapIdentity
@@ -36,13 +36,15 @@ package struct ClusterIdentity {
     }
 
     package func check(_ node: StatusDocument, at address: String) throws(QueryError) {
-        guard fits(ClusterIdentity(node)) else { throw QueryError("\(address) leads to another cluster, named \(node.cluster)") }
+        guard mayBeSameCluster(as: ClusterIdentity(node)) else {
+            throw QueryError("\(address) leads to another cluster, named \(node.cluster)")
+        }
     }
 }
 
 extension StatusDocument {
     func isOfSameProcess(as other: StatusDocument) -> Bool {
-        node == other.node && processID == other.processID && ClusterIdentity(self).fits(ClusterIdentity(other))
+        node == other.node && processID == other.processID && ClusterIdentity(self).mayBeSameCluster(as: ClusterIdentity(other))
     }
 }
 

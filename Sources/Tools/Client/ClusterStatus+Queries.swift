@@ -19,7 +19,7 @@ extension ClusterStatus {
         }
         let first: StatusDocument
         do {
-            first = try NodeRoutes(access: access).enter(at: address)
+            first = try NodeRoutes(access: access).connectToEndpoint(at: address)
         } catch {
             onFailure(error)
             throw .unavailable("\(error)" + (error.isAnswer ? "" : "; name another node with --endpoint HOST:PORT"))
@@ -74,7 +74,7 @@ extension ClusterStatus {
         "cluster \(cluster) at \(access.endpoint.isEmpty ? nodes.first { $0.status != nil }?.client ?? "no address" : access.endpoint)"
     }
 
-    /// Throws if a node that answers supports less than the floor of the feature levels.
+    /// Throws if a reachable node runs a release that is older than the lowest supported feature level.
     package func requireSupportedReleases() throws(ExitFailure) {
         if let refusal = releaseRefusal { throw .configuration(refusal) }
     }

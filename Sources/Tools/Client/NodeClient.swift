@@ -12,7 +12,7 @@ import Synchronization
 package struct NodeAccess: Sendable {
     /// The client address of any node.
     package let endpoint: String
-    /// Nil for a cluster without users.
+    /// The user to log in as. Nil for the default user.
     package let user: String?
     package let password: String?
     /// The certificate of the cluster's authority. Nil for a cluster that does not encrypt.
@@ -47,7 +47,7 @@ package struct NodeAccess: Sendable {
 /// A `BlockingClient` with TLS, a login and the operator's error messages. It connects to a node, or to another server that speaks RESP.
 package final class NodeClient: Sendable {
     package let address: Address
-    /// Sending does not take the client's lock, so it never waits for a reader.
+    /// The connection, held outside the lock of `client`, so that sending never waits for a reader.
     private let stream: ChannelStream
     private let client: Mutex<BlockingClient<ChannelStream>>
     /// The `AUTH` command. Nil without a password.
@@ -190,7 +190,7 @@ package final class NodeClient: Sendable {
             }
     }
 
-    /// Nil for a cluster that does not encrypt.
+    /// The TLS context for `access`. Nil for a cluster that does not encrypt.
     package static func context(of access: NodeAccess, comparesHosts: Bool = true) throws(QueryError) -> TLS? {
         guard let path = access.authorityPath else { return nil }
         var configuration = TLSConfiguration.makeClientConfiguration()

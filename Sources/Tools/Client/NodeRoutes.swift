@@ -22,14 +22,16 @@ package struct NodeRoutes: Sendable {
     package var seconds: Int = 1
 
     private var table: RouteTable { access.routes }
-    /// Longer than `seconds`, since a tunnel accepts a connection first, and only then opens its own.
+    /// The timeout through the endpoint. It is longer than `seconds`, since a tunnel opens its own connection only after accepting ours.
     private var endpointSeconds: Int { seconds + 2 }
 
     /// Returns the status of the node that now answers at the endpoint. From then on, all nodes can be reached through the endpoint.
-    func enter(at endpoint: Address) throws(QueryError) -> StatusDocument {
+    func connectToEndpoint(at endpoint: Address) throws(QueryError) -> StatusDocument {
         let status = try NodeClient(endpoint, access).status(seconds: endpointSeconds)
         let identity = ClusterIdentity(status)
-        if let known = table.entry, known.identity.fits(identity), status.nodes.contains(where: { $0.name == known.status.node }) {
+        if let known = table.entry, known.identity.mayBeSameCluster(as: identity),
+            status.nodes.contains(where: { $0.name == known.status.node })
+        {
             note(status)
             return status
         }
@@ -52,7 +54,7 @@ package struct NodeRoutes: Sendable {
             }
         }
         let connection = try connect(to: target)
-        if fits(connection.status, target) { table.keep(connection.client, to: target) }
+        if isFromTarget(connection.status, target) { table.keep(connection.client, to: target) }
         return connection.status
     }
 
@@ -62,7 +64,7 @@ package struct NodeRoutes: Sendable {
             client = kept
         } else {
             let connection = try connect(to: target)
-            guard fits(connection.status, target) else { throw Self.mismatch(connection.status, at: target.address) }
+            guard isFromTarget(connection.status, target) else { throw Self.mismatch(connection.status, at: target.address) }
             client = connection.client
         }
         do throws(QueryError) {
@@ -84,7 +86,7 @@ package struct NodeRoutes: Sendable {
         } else {
             connection = try direct(target)
         }
-        guard fits(connection.status, target) else { return connection }
+        guard isFromTarget(connection.status, target) else { return connection }
         table.contents.withLock { $0.ways[target] = connection.way }
         note(connection.status)
         return connection
@@ -104,7 +106,7 @@ package struct NodeRoutes: Sendable {
     private func directFirst(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
         let found: Connection
         do throws(QueryError) { found = try direct(target) } catch let failure {
-            // A node that is down must not cost a second timeout.
+            // Do not try the relay if the node is known to be down, since that would cost a second timeout.
             let isDown: Bool =
                 table.way(to: target) == .direct || entry.status.peers.contains { $0.node == target.name && $0.path == "down" }
             guard !isDown else { throw failure }
@@ -112,7 +114,7 @@ package struct NodeRoutes: Sendable {
                 throw error.kind == .unreachableViaRelay ? failure : QueryError("\(failure); \(error)")
             }
         }
-        guard !fits(found.status, target) else { return found }
+        guard !isFromTarget(found.status, target) else { return found }
         do throws(QueryError) { return try throughEndpoint(target, entry) } catch {
             guard error.kind != .unreachableViaRelay else { throw error }
             return found
@@ -123,7 +125,7 @@ package struct NodeRoutes: Sendable {
         do throws(QueryError) { return try throughEndpoint(target, entry) } catch {
             guard entry.advertised != .otherNode, target.address != entry.endpoint,
                 error.kind != .unreachableViaRelay || table.way(to: target) == nil, let found = try? direct(target),
-                fits(found.status, target)
+                isFromTarget(found.status, target)
             else { throw error }
             return found
         }
@@ -137,7 +139,7 @@ package struct NodeRoutes: Sendable {
     private func throughEndpoint(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
         let client = try NodeClient(entry.endpoint, access, replyBytesMax: replyBytesMax)
         let first = try client.status(seconds: endpointSeconds)
-        guard entry.identity.fits(ClusterIdentity(first)) else { throw Self.mismatch(first, at: entry.endpoint) }
+        guard entry.identity.mayBeSameCluster(as: ClusterIdentity(first)) else { throw Self.mismatch(first, at: entry.endpoint) }
         guard first.node != target.name else { return Connection(client: client, status: first, way: .throughEndpoint) }
         do throws(QueryError) {
             try client.relay(to: target.name, access, seconds: endpointSeconds)
@@ -152,8 +154,8 @@ package struct NodeRoutes: Sendable {
         }
     }
 
-    private func fits(_ status: StatusDocument, _ target: Target) -> Bool {
-        status.node == target.name && table.entry?.identity.fits(ClusterIdentity(status)) != false
+    private func isFromTarget(_ status: StatusDocument, _ target: Target) -> Bool {
+        status.node == target.name && table.entry?.identity.mayBeSameCluster(as: ClusterIdentity(status)) != false
     }
 
     private func note(_ status: StatusDocument) {

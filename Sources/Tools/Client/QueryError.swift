@@ -7,7 +7,7 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
         case certificateRefused
         /// The connection is open, but the request timed out.
         case silence
-        /// The endpoint is willing to relay, but can't reach the node.
+        /// The endpoint accepted the relay request, but can't reach the target node.
         case unreachableViaRelay
         /// The server replied. The code is nil if the reply is unusable, or is an error that the tools do not know.
         case answer(Code?)

@@ -2,7 +2,7 @@ package import DecreeSharding
 package import DecreeStatus
 package import Synchronization
 
-/// What `NodeRoutes` remembers while a command runs. Thread-safe.
+/// The routes and idle connections that `NodeRoutes` caches while a command runs. Thread-safe.
 package final class RouteTable: Sendable {
     package struct Target: Hashable {
         package let name: String
@@ -24,7 +24,7 @@ package final class RouteTable: Sendable {
     enum Way { case direct, throughEndpoint }
 
     package struct Contents {
-        /// Nil without an endpoint, and until it has answered.
+        /// The node at the endpoint. Nil if there is no endpoint, or it has not answered yet.
         var entry: Entry?
         /// The route that last reached each node.
         var ways: [Target: Way] = [:]

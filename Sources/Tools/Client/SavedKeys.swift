@@ -11,7 +11,7 @@ package struct KeyFilter {
 
     package static var all: KeyFilter { KeyFilter(patterns: [], database: nil) }
 
-    /// Without patterns and names, all names match.
+    /// If `patterns` and `names` are both empty, the filter matches every name.
     package init(patterns: [Bytes], names: [Bytes] = [], database: Database?) {
         self.patterns = patterns
         self.names = Set(names)
@@ -60,6 +60,6 @@ package protocol SavedKeys {
     var clusterName: String { get }
     /// False if the backup lacks the key's shard, or may lack its last writes. A key missing from the backup may then still have existed.
     func covers(_ key: Key) -> Bool
-    /// May include keys that have expired.
+    /// Calls `body` for each key that matches `filter`, including keys that may have expired.
     func forEachKey(in filter: KeyFilter, _ body: (Key, any ReadableRows) throws -> Void) throws
 }

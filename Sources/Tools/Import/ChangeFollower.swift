@@ -18,7 +18,7 @@ struct ChangeFollower {
     private var commands: CommandReader
     private var progress = ThrottledProgressLine()
     private var changeCount: Int = 0
-    /// The number of writes without deletions. Deletions continue in a source without clients, as its keys expire.
+    /// The number of writes other than deletions. Those are not counted, since expiring keys cause them even in a source without clients.
     private var writeCount: Int = 0
     private var slotCheckAt: ContinuousClock.Instant = .now
 
@@ -47,7 +47,7 @@ struct ChangeFollower {
                 try follow(link) { $0 >= end }
             }
             let isQuiet = isWanted && writeCount == count && writer.state.repair == nil
-            if isQuiet, writer.state.share != nil { try writer.checkSlots(try link.server.share(), of: link.server) }
+            if isQuiet, writer.state.share != nil { try writer.checkSlots(try link.server.slotOwnership(), of: link.server) }
             if cutOver.isDue(isQuiet: isQuiet) { return }
             guard isWanted, writeCount != count else { continue }
             busyRounds += 1
@@ -94,7 +94,7 @@ struct ChangeFollower {
             if let failure = link.status.withLock({ $0.failure }) { throw failure }
             if writer.state.share != nil, slotCheckAt <= .now {
                 // This check only warns the operator early, so it may go unanswered. The check at the cut-over must get an answer.
-                if let share = try? link.server.share() { try writer.checkSlots(share, of: link.server) }
+                if let share = try? link.server.slotOwnership() { try writer.checkSlots(share, of: link.server) }
                 slotCheckAt = .now + .seconds(2)
             }
             if case let name = link.server.address.description, !writer.state.isOf(name) {
@@ -113,7 +113,7 @@ struct ChangeFollower {
             let behind = spool.end - offset
             progress.print(
                 trouble.map { "has lost the source, and tries again: \($0)" }
-                    ?? "follows: \(counted(count, "change")) written, \(ThrottledProgressLine.size(behind)) behind, lag \(ThrottledProgressLine.time(lag))"
+                    ?? "follows: \(counted(count, "change")) written, \(ThrottledProgressLine.sizeText(behind)) behind, lag \(ThrottledProgressLine.durationText(lag))"
             )
             if !hasMore, !isOver(offset) { spool.wait() }
         } while !isOver(commands.offset)

@@ -39,7 +39,7 @@ struct ChangeRequests {
             return sets(words[2..<2 + 2 * Int(count)], options: try setOptions(words[(2 + 2 * Int(count))...]))
         case ("EXPIRE", 3...), ("PEXPIRE", 3...), ("EXPIREAT", 3...), ("PEXPIREAT", 3...):
             return [[Bytes(word: "PEXPIREAT"), words[1], try time(words[2], of: name)]]
-        // The condition stays, since it may have held for some of the fields only.
+        // Keep the condition (`NX`, `GT` and so on), since it may have been true for only some of the fields.
         case ("HEXPIRE", 6...), ("HPEXPIRE", 6...), ("HEXPIREAT", 6...), ("HPEXPIREAT", 6...):
             let arguments = [words[1], try time(words[2], of: String(name.dropFirst()), isForField: true)] + words[3...]
             let needsScript = times.hasLateFields && ["GT", "LT"].contains(words[3].uppercasedText)

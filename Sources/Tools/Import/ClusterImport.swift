@@ -34,7 +34,7 @@ package final class ClusterImport {
 
     // MARK: - Without writing
 
-    /// Checks the source without writing. Returns false if the cluster can't take everything.
+    /// Checks the source without writing. Returns false if the cluster would refuse any key or command.
     package func plan() throws -> Bool {
         _ = try survey(try currentFiles().flatMap(\.self), by: reader(isHolding: false, isMerging: options.merges))
         printNow(refusedCount == 0 ? "cluster \(target.cluster.name) can take all of it" : "the cluster can't take \(refusedCount) of them")
@@ -55,7 +55,7 @@ package final class ClusterImport {
         switch source {
         case .files(let path): return [try SourceFile.all(at: path)]
         case .server(let server):
-            guard options.takesAllPrimaries, let share = try server.share(), !share.others.isEmpty else {
+            guard options.takesAllPrimaries, let share = try server.slotOwnership(), !share.others.isEmpty else {
                 return [[try currentFile(of: server)]]
             }
             printNow("reads the Redis Cluster of the primaries \(SlotOwnership.list(share.primaries))")
@@ -65,7 +65,7 @@ package final class ClusterImport {
 
     /// Fetches a snapshot into an unlinked file, which disappears when the process ends.
     private func currentFile(of server: SourceServer) throws -> SourceFile {
-        _ = try share(of: server)
+        _ = try stableSlotOwnership(of: server)
         let path = try ImportFolder(folderPath).path + "/check-\(getpid()).rdb"
         defer {
             unlink(path)
@@ -77,8 +77,8 @@ package final class ClusterImport {
         return file
     }
 
-    private func share(of server: SourceServer) throws -> SlotOwnership? {
-        guard let share = try server.share() else { return nil }
+    private func stableSlotOwnership(of server: SourceServer) throws -> SlotOwnership? {
+        guard let share = try server.slotOwnership() else { return nil }
         guard !share.isMigrating else {
             throw ExitFailure.unavailable("slots of a Redis Cluster are moving to or from \(server.address): let the resharding end first")
         }
@@ -91,17 +91,17 @@ package final class ClusterImport {
     }
 
     private func snapshot(of server: SourceServer, to path: String) throws -> (ReplicationStream, ImportState.Replication)? {
-        if let taken = try server.snapshot(to: path, progress: { progress.print("has received \(ThrottledProgressLine.size($0))") }) {
+        if let taken = try server.snapshot(to: path, progress: { progress.print("has received \(ThrottledProgressLine.sizeText($0))") }) {
             return taken
         }
-        // Scans would overwrite the cluster's keys with their older values.
+        // Without `PSYNC` the server gets scanned. If it is the target cluster itself, that would overwrite keys with older values.
         guard !target.includes(server) else {
             throw ExitFailure.usage("--from: \(server.address) leads to the same cluster as --endpoint. Name the server of Redis")
         }
         return nil
     }
 
-    /// The closure is `unowned` because the import owns its writer, which retains the closure. No reader is used after the import ends.
+    /// Makes a reader. Its closure captures `self` unowned, since the import's writer retains the closure. No reader outlives the import.
     private func reader(isHolding: Bool, isMerging: Bool) -> ImportReader {
         ImportReader(limits: ImportLimits(target, isMerging: isMerging), times: HeldTimes(isHolding: isHolding)) { [unowned self] in
             try refuse($0, $1)
@@ -121,7 +121,7 @@ package final class ClusterImport {
 
     private func survey(_ files: [SourceFile], by reader: ImportReader) throws -> [ImportReader.Survey] {
         let surveys: [ImportReader.Survey] = try files.map { file in
-            try reader.survey(file) { progress.print("has read \(ThrottledProgressLine.share($0, of: file.byteCount))") }
+            try reader.survey(file) { progress.print("has read \(ThrottledProgressLine.percentText($0, of: file.byteCount))") }
         }
         func sum(_ count: KeyPath<ImportReader.Survey, Int>) -> Int { surveys.reduce(0) { $0 + $1[keyPath: count] } }
         let commands = sum(\.commandCount) > 0 ? ", and \(counted(sum(\.commandCount), "command")) after them" : ""
@@ -244,7 +244,7 @@ package final class ClusterImport {
         for part in files.indices where part >= writer.state.done.part {
             let before = files[..<part].reduce(0) { $0 + $1.byteCount }
             try reader.read(files[part], part: part, surveys[part], into: writer) { offset in
-                progress.print("has copied \(ThrottledProgressLine.share(before + offset, of: whole))")
+                progress.print("has copied \(ThrottledProgressLine.percentText(before + offset, of: whole))")
             }
         }
         try writer.flush()
@@ -260,7 +260,7 @@ package final class ClusterImport {
 
     /// Gets the snapshot of a new import. Returns the stream of the changes after it, unless the server had to be scanned.
     private func fetch(from server: SourceServer, for state: inout ImportState, _ folder: ImportFolder) throws -> ReplicationStream? {
-        state.share = try share(of: server)
+        state.share = try stableSlotOwnership(of: server)
         if state.share == nil { state.migrationCount = try? server.migrationCount() }
         folder.removeState()
         guard let (stream, replication) = try snapshot(of: server, to: folder.snapshotPath) else {
@@ -321,7 +321,7 @@ package final class ClusterImport {
             try writer.reached(ImportPosition(part: ChangeFollower.firstPart), database: files[0].streamDatabase)
             try writer.save()
             unlink(folder.snapshotPath)
-            printNow("has copied the snapshot in \(ThrottledProgressLine.time(startedAt.duration(to: .now)))")
+            printNow("has copied the snapshot in \(ThrottledProgressLine.durationText(startedAt.duration(to: .now)))")
         }
         if !options.cutsOver, !options.isWithoutSource {
             printNow("follows \(server.address). To end: stop its clients, and run the same command with --cut-over")
@@ -348,7 +348,7 @@ package final class ClusterImport {
     private func report(skippedCount: Int, missing: [SlotOwnership.Primary]) throws {
         let skipped = skippedCount > 0 ? ", without \(counted(skippedCount, "key or command", plural: "keys or commands"))" : ""
         let count = try target.keyCount()
-        let outcome = "after \(ThrottledProgressLine.time(startedAt.duration(to: .now)))\(skipped)"
+        let outcome = "after \(ThrottledProgressLine.durationText(startedAt.duration(to: .now)))\(skipped)"
         guard !missing.isEmpty else {
             return printNow("the import is complete \(outcome): cluster \(target.cluster.name) has \(counted(count, "key"))")
         }
@@ -367,7 +367,7 @@ package final class ClusterImport {
         switch source {
         case .server(let server):
             name = server.address.description
-            if options.wantsAllPrimaries { share = try? server.share() }
+            if options.wantsAllPrimaries { share = try? server.slotOwnership() }
         // The files may have changed since, or be gone.
         case .files(let path): name = try (state?.isFromServer == false ? state?.source : nil) ?? Self.name(of: SourceFile.all(at: path))
         }

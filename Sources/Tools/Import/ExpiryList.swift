@@ -32,7 +32,7 @@ package final class ExpiryList {
     private static let skewMilliseconds: Int64 = 60_000
     private static let reviewMilliseconds: Int64 = 10_000
 
-    /// False once a key with a held time may be missing from the list.
+    /// Whether the list has every key with a held time.
     package private(set) var isComplete: Bool = true
     private let path: String
     private let band: Range<Int64>
@@ -42,7 +42,7 @@ package final class ExpiryList {
     private var unsaved = ByteWriter()
     private var recordCount: Int = 0
 
-    /// While the number of keys is outside `counts`, every time is held: fewer keys are quick to release, and more take too much memory.
+    /// While the key count is outside `counts`, all expiry times are held: few keys are quick to release, and many take too much memory.
     package init(path: String, isNew: Bool, band: Range<Int64>, counts: Range<Int> = 1000..<4_000_000) throws {
         self.path = path
         self.band = band
@@ -69,7 +69,7 @@ package final class ExpiryList {
 
     // MARK: - Requests
 
-    /// Records a request whose times are held, and restores its true time if that is far away. Call `save` before sending the request.
+    /// Records the held expiry time in `words`, or replaces it by the true time if that is far away. Call `save` before sending `words`.
     package func note(_ words: inout [Bytes], keys: [Key], at now: Int64) {
         switch words[0].uppercasedText {
         case "SET" where words.count == 5: note(time: &words[4], of: keys[0], at: now)
@@ -81,7 +81,7 @@ package final class ExpiryList {
             var joined = Entry()
             for case let entry? in keys.map({ entries[$0] }) { joined.add(entry) }
             for key in keys { set(joined, for: key) }
-        // A script may pass a time on to any key.
+        // A script may copy a held time to any key, so the list can no longer be complete.
         case "EVAL", "EVALSHA": isComplete = false
         default: break
         }

@@ -2,7 +2,7 @@ import DecreeClient
 import DecreeRESP
 import DecreeRows
 
-/// Holds the times of the keys in an `ExpiryList` before they expire, and detects when it was too late.
+/// Postpones the expiry of the keys in an `ExpiryList` shortly before it is due (see `HeldTimes`), and detects keys that it missed.
 final class ExpiryWatch {
     private static let interval: Duration = .seconds(10)
 

@@ -7,7 +7,7 @@ import DecreeRows
 /// source's own deletions remove expired keys. Concurrent imports use different *bands* of that range, so that each can recognize its own
 /// times. `ExpiryList` exempts the times that are far away.
 final class HeldTimes {
-    /// The range ends before the year 9999, which applications use for "never".
+    /// The range of all held times, in milliseconds since 1970. It ends before the year 9999, which applications use for "never".
     static let range: Range<Int64> = (160 << 40)..<(224 << 40)
     /// A band covers the times up to the year 2109. Later times are not shifted.
     private static let bandWidth: Int64 = 1 << 42
@@ -31,7 +31,7 @@ final class HeldTimes {
 
     let isHolding: Bool
     var band: Range<Int64> = HeldTimes.bands[0]
-    /// Whether a field's time was too late to be held. Such a time looks earlier than the held ones.
+    /// Whether a hash field's expiry time lay beyond the year 2109, and so was not shifted. It then compares as earlier than held times.
     var hasLateFields: Bool = false
     private(set) var hasHeldKeys: Bool = false
     private(set) var hasHeldFields: Bool = false

@@ -48,7 +48,7 @@ struct ImportClaims {
     let key: Bytes
     private let target: ImportTarget
 
-    /// Without `key`, it looks for the list in all shards, since a different shard may be the first by now.
+    /// Locates the list of claims. Without `key`, all shards are searched, since the first shard may have changed since it was created.
     init(_ target: ImportTarget, key: Bytes?) throws {
         self.target = target
         let keys = key.map { [$0] } ?? target.keyInEachShard(named: Self.name)
@@ -64,7 +64,7 @@ struct ImportClaims {
         try change { claims in
             if let own = claims.first(where: { $0.id == state.id }) { return own.band }
             claims.removeAll { $0.phase == .finished && $0.isInCluster(of: state.share) && $0.slots == state.share?.slots }
-            for other in claims { try Self.check(state, beside: other) }
+            for other in claims { try Self.requireNoConflict(state, beside: other) }
             let band = try Self.band(for: state, beside: claims.filter { $0.phase != .finished })
             claims.append(
                 Claim(
@@ -74,7 +74,7 @@ struct ImportClaims {
         }
     }
 
-    private static func check(_ state: ImportState, beside other: Claim) throws(ExitFailure) {
+    private static func requireNoConflict(_ state: ImportState, beside other: Claim) throws(ExitFailure) {
         let isSibling = other.isInCluster(of: state.share)
         let hasSameStream = other.replicationID != nil && other.replicationID == state.replication?.id
         if hasSameStream && other.phase != .finished || isSibling && other.slots != [] && other.slots == state.share?.slots {
@@ -114,7 +114,7 @@ struct ImportClaims {
             let finished = claims.filter { $0.id == state.id || $0.phase == .finished && $0.isInCluster(of: state.share) }
             let missing = state.share?.others.filter { other in !finished.contains { $0.slots == other.slots } } ?? []
             if missing.isEmpty { claims.removeAll { finished.contains($0) } }
-            // A primary without slots adds nothing that a later import has to know.
+            // Drop the claim of a primary without slots, since no later import depends on it.
             claims.removeAll { $0.id == state.id && $0.slots == [] }
             return state.share?.slots == [] ? [] : missing
         }

@@ -17,7 +17,7 @@ struct ImportCleanup {
             try writer.removeMarkers()
             if let band = writer.state.heldRange {
                 printNow("the cluster has all data\(writer.state.isMerging ? " of this source" : ""). Its TTLs are being set")
-                let list = writer.state.listsAllHeldKeys == true ? writer.watch?.list : nil
+                let list = writer.state.listsAllHeldKeys == true ? writer.expiryWatch?.list : nil
                 try release(band, of: writer.state.id, claims, list, includesFields: writer.state.holdsFields)
             }
             writer.state.phase = .finished
@@ -38,7 +38,7 @@ struct ImportCleanup {
         try abandon(state.id, holding: state.phase == .finished ? nil : state.heldRange, claims)
     }
 
-    /// Abandons the imports whose claims match. Returns false if there is none.
+    /// Abandons the imports whose claims match. Returns false if no claim matches.
     func abandonClaims(where isMeant: (ImportClaims.Claim) -> Bool) throws -> Bool {
         let claims = try ImportClaims(target, key: nil)
         let found = try claims.all().filter(isMeant)

@@ -24,7 +24,7 @@ final class ImportComparison {
     private var progress = ThrottledProgressLine()
     private var batch: [Asked] = []
     private var batchByteCount: Int = 0
-    /// The first difference of the key whose answers are being judged.
+    /// The first difference found for the key that is being compared.
     private var difference: String?
     private var differenceCount: Int = 0
     private var keyCount: Int = 0
@@ -46,7 +46,7 @@ final class ImportComparison {
         var libraries: Set<Bytes> = []
         for file in files {
             try file.readSnapshot { item, offset, reader in
-                progress.print("has compared \(ThrottledProgressLine.share(before + offset, of: whole))")
+                progress.print("has compared \(ThrottledProgressLine.percentText(before + offset, of: whole))")
                 switch item {
                 case .library(let source): libraries.insert(source)
                 case .key(let key): try compare(key, &reader, hasExactTimes: file.hasExactTimes)

@@ -24,7 +24,7 @@ final class ImportFolder {
     private var lockPath: String { "\(path)/\(Self.lockName)" }
     private var requestPath: String { "\(path)/\(Self.requestName)" }
 
-    /// Scans alternate between two files, since the previous one stays valid until the state names the next scan.
+    /// The file of a scan's digests. Scans alternate between two files, since the previous one is needed until the state is saved.
     func digestsPath(ofScan number: Int) -> String { "\(path)/digests-\(number % 2)" }
 
     init(_ path: String) throws(ExitFailure) {

@@ -1,7 +1,7 @@
 import DecreeSharding
 import DecreeClusterFile
 
-/// The flags of `decree import`, and what follows from them.
+/// The flags of `decree import`, and the decisions derived from them.
 package struct ImportOptions: Sendable {
     package var cutsOver: Bool = false
     package var isWithoutSource: Bool = false

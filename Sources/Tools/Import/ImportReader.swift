@@ -15,7 +15,7 @@ struct ImportReader {
         var keyCount: Int = 0
         var libraryCount: Int = 0
         var commandCount: Int = 0
-        /// The offsets of the keys and commands that the cluster can't take.
+        /// The file offsets of the keys and commands that the cluster would refuse.
         var refused: Set<Int> = []
     }
 

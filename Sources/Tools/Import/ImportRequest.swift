@@ -4,7 +4,7 @@ import DecreeRESP
 import DecreeRows
 import DecreeSharding
 
-/// A command for the cluster.
+/// A command that an import sends to the cluster.
 struct ImportRequest {
     enum Kind: Hashable {
         case usual
@@ -42,7 +42,7 @@ struct ImportRequest {
     }
 }
 
-/// Checks, without asking a node, whether a cluster can take a key or a command. Its methods throw `RequestError` with the reason.
+/// Checks, without asking a node, whether the cluster would accept a key or a command. Its methods throw `RequestError` with the reason.
 struct ImportLimits {
     private static let commands: [String: DataCommand] = Dictionary(Catalog.commands.map { ($0.description.name.uppercased(), $0) }) { $1 }
 
@@ -122,7 +122,7 @@ struct ImportLimits {
         let parsed = try CopiedArguments(words).with { try parser.parse(command, $0, in: database) }
         let keys = parsed.operation?.routedKeys.all ?? []
         try checkShard(of: keys)
-        // The keys that match a pattern may be in any of `ImportWriter`'s lanes.
+        // Send a command with key patterns alone too, since the matching keys may be in any of `ImportWriter`'s lanes.
         let needsScript = parsed.operation.map { $0.needsProcedure || $0.hasKeyPatterns } ?? false
         let isAlone = needsScript || keys.contains { Database(of: $0) != database }
         let key = keys.first.map(Database.name) ?? words.dropFirst().first ?? []

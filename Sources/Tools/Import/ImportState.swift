@@ -72,14 +72,14 @@ struct ImportState: Codable, Hashable {
     static let startOverAdvice: String =
         "begin anew, with --flush if the cluster has only this source's keys, and otherwise after --abandon"
 
-    /// Part of the markers' names.
+    /// The import's random ID, which is part of its markers' names.
     let id: String
     let source: String
     let cluster: String
     /// Whether the cluster may have other keys than the source's.
     let isMerging: Bool
     var phase: Phase
-    /// The promoted replica that has taken the source's place.
+    /// The address of the promoted replica that has replaced the source after a failover.
     var promotedSource: String?
     var replication: Replication?
     /// The number of completed scans. Nil unless the source forbids replication, and is scanned instead.
@@ -101,9 +101,9 @@ struct ImportState: Codable, Hashable {
     var database: Int64 = 0
     /// The shard layouts that the import has written under, oldest first.
     var layouts: [Layout] = []
-    /// The databases that may have markers.
+    /// The databases in which the import may have written marker keys.
     var databases: Set<UInt8> = []
-    /// Whether the cluster must have at least one marker.
+    /// Whether a marker was written since the last flush. If so, a cluster without markers has lost the import's keys.
     var hasMarkers: Bool = false
     var hasLostKeys: Bool = false
     var holdsKeys: Bool = false

@@ -53,7 +53,7 @@ package final class ImportTarget {
 
     func keyInEachShard(named name: Bytes) -> [Bytes] {
         cluster.owners.map(\.keys).map { range in
-            // The shard also has to own every key that begins with this one.
+            // Use `key` only if the shard also owns every key that has `key` as a prefix.
             let key = range.lower + name
             return range.contains(key) && range.upper?.starts(with: key) != true ? key : range.lower + [0] + name
         }
@@ -68,7 +68,7 @@ package final class ImportTarget {
 
     func includes(_ server: SourceServer) -> Bool { (try? identity.check(server.connect(), seconds: 10)) != nil }
 
-    /// One of several connections to the same node.
+    /// Returns connection number `index` to the current node, and opens it if needed.
     func client(_ index: Int) throws(QueryError) -> NodeClient {
         while clients.count <= index {
             let client = try NodeClient(address, access, replyBytesMax: 256 << 20)

@@ -32,7 +32,7 @@ final class ImportWriter {
     private static let bytesMax: Int = 1 << 20
     private static let connectionsMax: Int = 8
 
-    /// Changes to the state are saved before any request relies on them.
+    /// The import's state. Changes must be saved before any request relies on them.
     var state: ImportState
     private var saved: (state: ImportState, time: ContinuousClock.Instant)
     private let folder: ImportFolder
@@ -45,9 +45,9 @@ final class ImportWriter {
     /// The last known position in each lane's marker.
     private var markers: [Lane: ImportPosition] = [:]
 
-    private(set) var watch: ExpiryWatch?
+    private(set) var expiryWatch: ExpiryWatch?
 
-    /// No later run reads the stream before this offset.
+    /// The lowest stream offset that a later run may read again. The spool can drop everything before it.
     var neededOffset: Int { saved.state.repair?.offset ?? saved.state.done.offset }
 
     init(
@@ -93,7 +93,7 @@ final class ImportWriter {
 
     /// Claims a band for the held times. Call it before creating the first request.
     func claimBand() throws {
-        // A scan holds no times, but the claims also count the primaries of a Redis Cluster.
+        // An import by scan holds no times, but still needs a claim: claims also track which primaries of a Redis Cluster are imported.
         guard times.isHolding || state.isFromServer else { return }
         times.hasLateFields = times.hasLateFields || state.hasLateFields == true
         if state.band == nil, let range = state.heldRange { return times.band = range }
@@ -107,11 +107,11 @@ final class ImportWriter {
     /// Opens the `ExpiryList`, if the import has one.
     func watchTimes() throws {
         guard state.listsAllHeldKeys != nil, let band = state.band else { return }
-        watch = try ExpiryWatch(try ExpiryList(path: folder.expiryListPath, isNew: state.layouts.isEmpty, band: band), target)
+        expiryWatch = try ExpiryWatch(try ExpiryList(path: folder.expiryListPath, isNew: state.layouts.isEmpty, band: band), target)
     }
 
-    /// Holds the times of keys that expire soon. Long work that sends no requests must call this regularly.
-    func reviewTimes() throws { try watch?.review(for: self) }
+    /// Postpones the expiry of keys that are about to expire. Long work that sends no requests must call this regularly.
+    func reviewTimes() throws { try expiryWatch?.review(for: self) }
 
     /// Throws if the source's slots have changed or are migrating. In the stream, a key that moves to another primary looks deleted.
     func checkSlots(_ current: SlotOwnership?, of server: SourceServer) throws {
@@ -142,7 +142,7 @@ final class ImportWriter {
         if request.kind == .alone { try flush() }
     }
 
-    /// Sends a cluster-wide request. No marker records it, so the state does: it is repeated only if nothing was sent after it.
+    /// Sends a cluster-wide request. No marker covers it, so the state is saved before and after: it can only repeat as the last request.
     private func send(clusterWide request: ImportRequest, deletesKeys: Bool) throws {
         if deletesKeys {
             if let other = try ImportClaims(target, key: state.claimsKey).all().first(where: { $0.id != state.id }) {
@@ -167,9 +167,9 @@ final class ImportWriter {
         guard let last = batch.last else { return }
         var requests = exchange(&batch, with: [])
         size = (0, 0)
-        try watch?.note(&requests, of: self)
+        try expiryWatch?.note(&requests, of: self)
         try write(requests)
-        try watch?.checkForExpiredKeys(of: self)
+        try expiryWatch?.checkForExpiredKeys(of: self)
         try reached(last.position, database: Int64(last.database.number))
     }
 
@@ -252,7 +252,7 @@ final class ImportWriter {
 
     private func commands(of transaction: Transaction) -> [[Bytes]] {
         var commands = [[Bytes(word: "MULTI")]] + transaction.requests.map(\.sentWords)
-        commands += transaction.marks.map { position($0.lane) }
+        commands += transaction.marks.map { positionRequest($0.lane) }
         commands += transaction.marks.map { [Bytes(word: "HSET"), marker($0.lane), Bytes(word: "position"), $0.position.text] }
         return commands + [[Bytes(word: "EXEC")]]
     }
@@ -260,11 +260,13 @@ final class ImportWriter {
     private func take(_ replies: [Reply], to transaction: Transaction, _ splitCount: inout Int) throws -> Refusal? {
         let requests = transaction.requests
         if case .array(let results)? = replies.last {
-            for (mark, former) in zip(transaction.marks, results.dropFirst(requests.count)) { try note(former, of: mark.lane) }
+            for (mark, former) in zip(transaction.marks, results.dropFirst(requests.count)) {
+                try recordMarkerPosition(former, of: mark.lane)
+            }
             for mark in transaction.marks { markers[mark.lane] = mark.position }
             state.hasMarkers = true
             // A change may fail because its key expired in the cluster. The repair rewrites such keys, so the error is ignored.
-            try watch?.checkForExpiredKeys(of: self)
+            try expiryWatch?.checkForExpiredKeys(of: self)
             if let repair = state.repair, repair.streamDatabase == nil, state.done.part >= ChangeFollower.firstPart { return nil }
             for case (let request, .error(let text)) in zip(requests, results) {
                 do { try refuse(request.subject, text) } catch {
@@ -305,17 +307,17 @@ final class ImportWriter {
     private func fence(_ lanes: [Lane]) throws {
         for (database, lanes) in Dictionary(grouping: lanes, by: \.database) {
             let fences = lanes.map { [Bytes(word: "HINCRBY"), marker($0), Bytes(word: "fence"), Bytes(word: 1)] }
-            let reads = lanes.map(position)
+            let reads = lanes.map(positionRequest)
             let replies = try target.attempt(fences + reads, in: database)
             if let error = replies.lazy.compactMap(\.errorText).first { throw QueryError(reply: error) }
-            for (lane, reply) in zip(lanes, replies[lanes.count...]) { try note(reply, of: lane) }
+            for (lane, reply) in zip(lanes, replies[lanes.count...]) { try recordMarkerPosition(reply, of: lane) }
         }
     }
 
-    private func position(_ lane: Lane) -> [Bytes] { [Bytes(word: "HGET"), marker(lane), Bytes(word: "position")] }
+    private func positionRequest(_ lane: Lane) -> [Bytes] { [Bytes(word: "HGET"), marker(lane), Bytes(word: "position")] }
 
     /// Records the position that was read from a lane's marker. A marker never moves backwards, so it throws if this one has.
-    private func note(_ reply: Reply, of lane: Lane) throws {
+    private func recordMarkerPosition(_ reply: Reply, of lane: Lane) throws {
         let position = reply.bulk.flatMap(ImportPosition.init(text:))
         guard let known = markers[lane], position.map({ $0 < known }) ?? true else { return markers[lane] = position }
         state.hasLostKeys = true

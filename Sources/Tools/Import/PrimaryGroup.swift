@@ -7,13 +7,13 @@ final class PrimaryGroup: Sendable {
         let group: PrimaryGroup
         let index: Int
 
-        /// Waits until it is known that the cluster can take the snapshots of all primaries.
+        /// Waits until the snapshots of all primaries have been checked against the cluster's limits.
         func waitForStart() {
             group.change { $0.ready.insert(index) }
             group.start.wait()
         }
 
-        /// True once all primaries were quiet. Another primary may then be cut over already, so this one has to end too.
+        /// True once all primaries had no writes at the same time. Another one may then be cut over already, so this import has to end too.
         var isEnding: Bool { group.progress.withLock { $0.quiet.count == group.count } }
 
         /// Reports this primary's state, and returns whether all were quiet at the same time. One quiet primary does not show that the

@@ -22,7 +22,7 @@ struct RedisClusterImport {
     private let options: ImportOptions
     private let isNew: Bool
     private var record: Record
-    /// Whether an earlier run cut over some primaries. The others were quiet then, and following only them would lose changes.
+    /// Whether an earlier run cut over some primaries. The others had no writes then, and stop too: following only them would lose changes.
     private var isEnding: Bool = false
 
     /// Nil unless the folder has an import of a Redis Cluster, or one has to begin. The caller has locked the folder.
@@ -38,7 +38,8 @@ struct RedisClusterImport {
             if !options.isWithoutSource, !isEnding { try findPrimaries() }
             return
         }
-        guard options.takesAllPrimaries, !options.isWithoutSource, try options.state(in: folder) == nil, let share = try seed.share(),
+        guard options.takesAllPrimaries, !options.isWithoutSource, try options.state(in: folder) == nil,
+            let share = try seed.slotOwnership(),
             !share.others.isEmpty
         else { return nil }
         try options.checkBeginning(in: folder.path, target)
@@ -48,7 +49,7 @@ struct RedisClusterImport {
 
     /// Looks up the primaries again, since replicas may have been promoted since the last run.
     private mutating func findPrimaries() throws {
-        guard let share = try seed.share(), share.nodes.contains(where: record.nodes.contains) else {
+        guard let share = try seed.slotOwnership(), share.nodes.contains(where: record.nodes.contains) else {
             throw Self.unfinished(record, in: folder)
         }
         guard Set(share.primaries.map(\.slots)) == Set(record.primaries.map(\.slots)) else {
@@ -68,7 +69,7 @@ struct RedisClusterImport {
         guard let record: Record = try? ImportFolder.read(folder.primariesPath) else { return }
         if case .server(let server) = source {
             if record.primaries.contains(where: { $0.address == server.address.description }) { return }
-            do { if try server.share()?.nodes.contains(where: record.nodes.contains) == true { return } } catch { return }
+            do { if try server.slotOwnership()?.nodes.contains(where: record.nodes.contains) == true { return } } catch { return }
         }
         throw unfinished(record, in: folder)
     }

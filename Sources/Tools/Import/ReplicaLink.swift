@@ -104,7 +104,7 @@ final class ReplicaLink: Sendable {
                 acknowledgeAt = .now + .milliseconds(500)
             }
             if askAt <= .now {
-                // A replica leaves the list when it is promoted, which may be before the connection ends.
+                // Remember recent replicas too: a promoted one leaves the primary's list, perhaps before this connection ends.
                 if let replicas = try? server.replicas() {
                     status.withLock { status in
                         let former = status.replicas.filter { old in !replicas.contains { $0.address == old.address } }

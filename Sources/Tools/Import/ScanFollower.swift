@@ -29,7 +29,7 @@ struct ScanFollower {
 
     private var scanCount: Int { writer.state.scanCount ?? 0 }
 
-    /// Writes the last scan's file, unless that is done.
+    /// Writes the changes found by the last scan into the cluster, unless they are already written.
     func drain() throws {
         guard writer.state.done.part < scanCount else { return }
         let file = try SourceFile(folder.snapshotPath)
@@ -93,9 +93,10 @@ struct ScanFollower {
         try drain()
         if scan.changeCount > 0 {
             printNow(
-                "follows: \(counted(scan.changeCount, "changed key")) written, lag \(ThrottledProgressLine.time(start.duration(to: .now)))")
+                "follows: \(counted(scan.changeCount, "changed key")) written, lag \(ThrottledProgressLine.durationText(start.duration(to: .now)))"
+            )
         }
     }
 
-    private func checkSlots() throws { if writer.state.share != nil { try writer.checkSlots(try server.share(), of: server) } }
+    private func checkSlots() throws { if writer.state.share != nil { try writer.checkSlots(try server.slotOwnership(), of: server) } }
 }

@@ -1,6 +1,6 @@
 /// Decides when an import asks a source for changes. The longer the source is idle, the less often: hosted servers bill each command.
 ///
-/// A poll reads the source's write counter. A source without one has to be scanned instead.
+/// A poll reads the source's write counter. A source that has no such counter has to be scanned instead.
 package struct ScanSchedule {
     package typealias Instant = ContinuousClock.Instant
 

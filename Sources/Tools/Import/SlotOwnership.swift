@@ -6,7 +6,7 @@ struct SlotOwnership: Codable, Hashable {
     struct Primary: Codable, Hashable {
         let address: String
         let slots: [ClosedRange<Int>]
-        /// The name that it announces beside its address.
+        /// The hostname that the primary announces besides its address.
         var hostname: String?
     }
 
@@ -17,7 +17,7 @@ struct SlotOwnership: Codable, Hashable {
     /// The source or its primary. Nil without slots.
     private(set) var own: Primary?
     var isMigrating: Bool = false
-    /// The ID of the source.
+    /// The source's node ID in the Redis Cluster.
     let node: String
     /// The IDs of all nodes.
     let nodes: [String]

@@ -21,7 +21,7 @@ final class SourceFile: RDBSource {
     var hasExactTimes: Bool = true
     private let descriptor: Int32
 
-    /// `name` is what messages call it.
+    /// Opens the file. `name` is used in messages, and defaults to `path`.
     init(_ path: String, name: String? = nil) throws(ExitFailure) {
         // Without `O_NONBLOCK`, opening a pipe would block.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)

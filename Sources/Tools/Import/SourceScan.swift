@@ -19,7 +19,7 @@ final class SourceScan {
     /// Limits for one round trip. The source keeps its replies in memory, and may evict keys for them.
     private static let roundKeysMax: Int = 500
     private static let roundBytes: Int = 4 << 20
-    /// The key limit without `MEMORY USAGE`, when only the previous round hints at the sizes.
+    /// The most keys per round trip if `MEMORY USAGE` is unavailable, and sizes can only be guessed from the previous round.
     private static let unmeasuredKeysMax: Int = 32
 
     private(set) var found = SourceDigests()
@@ -29,7 +29,7 @@ final class SourceScan {
     private let server: SourceServer
     private let client: NodeClient
     private let earlier: SourceDigests?
-    /// Nil until a `DUMP` payload has revealed the server's RDB version.
+    /// Writes the RDB data. Nil until a `DUMP` payload has revealed the server's RDB version.
     private var writer: RDBFileWriter?
     /// False if the server lacks `PEXPIRETIME`, which came with Redis 7.0.
     private(set) var hasExactTimes: Bool = true
@@ -42,7 +42,7 @@ final class SourceScan {
         self.earlier = earlier
         client = try server.connect()
         found.runID = Bytes(word: try server.info("server")["run_id"] ?? "")
-        // No ACL rule forbids `HELLO`.
+        // Get the connection's ID from `HELLO`, which no ACL rule can forbid.
         let hello = try client.askIfAllowed(["HELLO", "2"])?.items ?? []
         if case .integer(let id)? = hello.drop(while: { $0.text != "id" }).dropFirst().first { found.clientID = id }
         // A replica in a Redis Cluster would redirect each read.

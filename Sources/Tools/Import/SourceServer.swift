@@ -44,7 +44,7 @@ package struct SourceServer: Sendable {
         return SourceServer(Address(host: host.isEmpty ? address.host : host, port: Int(port)), access)
     }
 
-    /// Another server with the same login.
+    /// The server at the address `name`, with the same login. Nil if `name` is not an address.
     func server(at name: String) -> SourceServer? { (try? Address(text: name)).map { SourceServer($0, access) } }
 
     func connect() throws(QueryError) -> NodeClient {
@@ -106,7 +106,7 @@ package struct SourceServer: Sendable {
     }
 
     /// The server's slots. Nil unless it is a node of a Redis Cluster.
-    func share() throws(ExitFailure) -> SlotOwnership? {
+    func slotOwnership() throws(ExitFailure) -> SlotOwnership? {
         guard var share = try ownShare() else { return nil }
         do {
             if try primary()?.ownShare()?.isMigrating == true { share.isMigrating = true }
@@ -118,7 +118,7 @@ package struct SourceServer: Sendable {
 
     private func isInCluster() throws(QueryError) -> Bool {
         if let flag = try info("cluster")["cluster_enabled"] { return flag == "1" }
-        // No ACL rule forbids `HELLO`.
+        // Fall back to `HELLO`, which no ACL rule can forbid.
         return try connect().askIfAllowed(["HELLO", "2"])?.items.contains { $0.text == "cluster" } ?? false
     }
 
@@ -203,7 +203,7 @@ extension QueryError {
 }
 
 extension NodeClient {
-    /// Nil if the server lacks or forbids the command.
+    /// Sends a command, and returns its reply. Nil if the server lacks or forbids the command.
     func askIfAllowed(_ words: [String]) throws(QueryError) -> Reply? {
         do throws(QueryError) { return try ask(words, timeoutSeconds: 10) } catch {
             guard error.isForbidden else { throw error }

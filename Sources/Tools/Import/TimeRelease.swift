@@ -31,7 +31,7 @@ struct TimeRelease {
           if time then redis.call('PEXPIREAT', key, time) end
         end
         """
-    /// Takes a cursor, and returns the next one.
+    /// Releases the held times in one `HSCAN` page of a hash. The script takes a cursor, and returns the next one.
     private static let fieldsScript: String = """
         if redis.call('TYPE', KEYS[1]).ok ~= 'hash' then return '0' end
         local page = redis.call('HSCAN', KEYS[1], ARGV[1], 'COUNT', 200, 'NOVALUES')

@@ -75,7 +75,7 @@ struct ValueComparison {
         }
     }
 
-    /// Equal HyperLogLogs may differ in their bytes.
+    /// Whether both values are HyperLogLogs with equal contents. Their bytes may still differ.
     private static func isSameHyperLogLog(_ value: Bytes, _ other: Bytes?) -> Bool {
         HyperLogLog(value).map { $0 == other.flatMap(HyperLogLog.init) } ?? false
     }
@@ -97,7 +97,7 @@ struct ValueComparison {
         ]
     }
 
-    /// Redis does not replicate when consumers were seen, nor every delivery, so times and counts are left out.
+    /// The reads that compare a stream's metadata. They skip consumers' times and delivery counts, which Redis does not fully replicate.
     private func questions(about stream: WholeStream) -> [Question] {
         func field(_ name: String, of reply: Reply) -> Bytes? {
             stride(from: 1, to: reply.items.count, by: 2).first { reply.items[$0 - 1].text == name }.flatMap { reply.items[$0].bulk }

@@ -12,20 +12,20 @@ import Foundation
 /// ledger's chosen index are both written after the replies. So this waits for the node, or applies the log to a copy.
 final class CurrentTable {
     let name: String
-    /// Nil in a backup.
+    /// The replica that owns the table. Nil for a backup's table.
     private(set) var replica: StoredReplica?
     /// The state of the file at `path`.
     private(set) var progress: StoredTable
     private var original: String
     private let listing: BackupManifest.Shard?
     private var copy: BackupTable?
-    /// Why a copy can't be made.
+    /// Why the table could not be copied. Nil unless a copy has failed.
     private var blocker: StorageError?
     /// The last log entry in the table, not counting the entries that `finish` adds.
     private(set) var loggedUpTo: Slot
     /// The cross-shard transactions that are committed only in the copy.
     private(set) var commits: [TransactionID: [PreparedSlot]] = [:]
-    /// The table's slot when it first had all writes and decisions. Long commands up to that slot must finish, since a commit may be one.
+    /// The slot at which the table first had all writes and decisions. Long commands up to it must finish, since commits can be long.
     private var decidedAt: Slot?
     /// The chosen index, according to the node's own files.
     private var chosenUpTo: Slot
@@ -36,7 +36,7 @@ final class CurrentTable {
 
     /// An idle node writes its table within this time.
     private static let quietWait: Duration = .milliseconds(150)
-    /// Under load a node writes its tables every 5 s.
+    /// The longest wait for a running node. Under load, a node writes its tables every 5 s.
     private static let longestWait: Duration = .seconds(10)
     /// A node that is in contact with its group learns of chosen slots within this time.
     private static let contactWait: Duration = .seconds(2)
@@ -44,7 +44,7 @@ final class CurrentTable {
     private static let smallBytesMax: UInt64 = 64 << 20
     private static let environment = ScratchReplay.environment
 
-    /// With `key`, the rows of other keys may be outdated.
+    /// Opens the shard's table. With `key`, only that key is brought up to date, and other keys' rows may be outdated.
     init(_ shard: SQLSource.Shard, key: Key?, scratch: SQLScratch) throws(StorageError) {
         let progress = try Self.advising { () throws(StorageError) in
             if let replica = shard.replica { try replica.table() } else { try StoredTable(path: shard.path) }
@@ -188,7 +188,7 @@ final class CurrentTable {
     // MARK: Warnings
 
     /// A warning for each way in which the table lacks writes that may have been acknowledged.
-    var gaps: [String] {
+    var missingWriteWarnings: [String] {
         var lines: [String] = []
         let missing = tail.writes.filter { $0.slot > loggedUpTo }
         if let first = missing.first {

@@ -10,9 +10,9 @@ struct LoggedWrites {
         let origin: CommandOrigin
         /// One write of a client, or the removal of expired keys.
         let mutation: Mutation
-        /// Its index among the commands of a transaction or of a shared entry.
+        /// The write's index among the commands of a transaction or of a shared entry.
         var position = 0
-        /// Whether `WATCH` may have aborted it.
+        /// Whether `WATCH` may have aborted the write's transaction.
         var isDoubtful = false
         /// For a cross-shard transaction, the slot of its first lock. Writes logged after that may have waited for it.
         var lockedAt: Slot?

@@ -8,8 +8,8 @@ struct OutputRelay {
     let input: Int32
     private let output: Int32
 
-    /// Nil for a blocking pipe, whose reader reports its own errors, and for an interactive shell, which needs the terminal for line
-    /// editing.
+    /// Makes a relay, unless the output is a blocking pipe, whose reader reports its own errors, or the shell is interactive, and so needs
+    /// the terminal for line editing.
     static func ifNeeded(isInteractive: Bool) throws(ExitFailure) -> OutputRelay? {
         let mayFailUnseen = lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0 || fcntl(STDOUT_FILENO, F_GETFL) & O_NONBLOCK != 0
         guard isatty(STDOUT_FILENO) == 1 ? !isInteractive : mayFailUnseen else { return nil }

@@ -9,7 +9,7 @@ package struct PastLogs {
     package let generations: [ContinuousBackupLogs.Generation]
     /// Warnings for the user about logs that end early.
     package let warnings: [String]
-    /// The caller must keep this for as long as it reads the logs.
+    /// Prevents deletion of the generations. The caller must keep the lock alive while it reads the logs.
     package let hold: GenerationReadLock?
 
     /// Opens the logs that cover the commands since `time`, or else the named ones, if the source has them. Copies go into `directory`.

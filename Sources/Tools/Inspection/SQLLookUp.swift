@@ -55,7 +55,7 @@ package struct SQLLookUp {
         return queries.count == 1 ? queries[0] : nil
     }
 
-    /// Nil if the query has a comment, or an unterminated quote.
+    /// Splits the query into tokens. Nil if it has a comment, a `[`, or an unterminated quote.
     private static func tokens(of query: String) -> [Token]? {
         func isInName(_ scalar: Unicode.Scalar) -> Bool {
             !scalar.isASCII || scalar.properties.isAlphabetic || "0123456789_$@:".unicodeScalars.contains(scalar)

@@ -4,7 +4,7 @@ import DecreeProcesses
 import Foundation
 import Synchronization
 
-/// The `sqlite3` process of `decree sql`. A signal must not leave it, or the copies of tables, behind: a long query holds up the node.
+/// The `sqlite3` process of `decree sql`. On a signal it must end, since a long query holds up the node, and its table copies must go.
 final class SQLProcess: Sendable {
     private let identifier = Mutex<pid_t?>(nil)
 
@@ -32,7 +32,7 @@ final class SQLProcess: Sendable {
         // Without `.bail on`, the shell would continue after an error, and answer from the shards attached so far.
         let ending = arguments.contains { ["-bail", "--bail"].contains($0) } ? [] : [".bail off"]
         let commands = [".bail on", ".read /proc/self/fd/\(ends[0])"] + ending
-        // If this signal is ignored, as inherited from the parent process, the kernel discards the shell's exit code.
+        // Reset SIGCHLD: if the parent process left it ignored, the kernel would discard the shell's exit code.
         signal(SIGCHLD, SIG_DFL)
         let relay = try OutputRelay.ifNeeded(isInteractive: Self.isInteractive(arguments))
         let process: pid_t

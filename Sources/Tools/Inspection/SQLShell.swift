@@ -44,7 +44,7 @@ package struct SQLShell {
         let named = lookUp.map { [$0.view] } ?? Self.names(in: arguments)
         let tables = SQLTables(source, scratch: scratch, staysOpen: named == nil)
         let parts = try failing { try self.parts(for: lookUp, tables) }
-        for part in parts { try failing { try (part.table.gaps + part.table.caveats()).forEach(printWarning) } }
+        for part in parts { try failing { try (part.table.missingWriteWarnings + part.table.caveats()).forEach(printWarning) } }
         let (file, statements): (String?, [String]) = try failing {
             try prepare(named, of: parts, key: lookUp?.key, readsLogs: readsLogs, scratch)
         }
@@ -57,7 +57,9 @@ package struct SQLShell {
         for part in moved { printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice") }
         let short = source.past?.incomplete ?? []
         let hasUnchosenWrites = try failing { try parts.contains { try $0.table.unchosenWritesWarning() != nil } }
-        let isExact = moved.isEmpty && !hasUnchosenWrites && parts.allSatisfy { $0.table.gaps.isEmpty && !short.contains($0.table.name) }
+        let isExact =
+            moved.isEmpty && !hasUnchosenWrites
+            && parts.allSatisfy { $0.table.missingWriteWarnings.isEmpty && !short.contains($0.table.name) }
         guard code != 0 || isExact || isPartial else {
             throw .unavailable("the answer may be incomplete: ask again, ask another node, or accept that with --partial")
         }

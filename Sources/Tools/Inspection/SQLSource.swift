@@ -15,7 +15,7 @@ struct SQLSource {
     struct Shard {
         let name: String
         let path: String
-        /// Nil in a backup.
+        /// The replica that owns the table. Nil for a backup's table.
         let replica: StoredReplica?
         /// The file's entry in `backup.json`.
         var listing: BackupManifest.Shard?
@@ -26,12 +26,12 @@ struct SQLSource {
     /// The directories of a node's replicas. A ledger is opened only if a query needs its shard.
     private var directories: [String] = []
     private(set) var isRunning: Bool = false
-    /// Set for a node's directory, if it records which shards exist.
+    /// The cluster's description. Nil unless the path is a node's directory that records which shards exist.
     private(set) var cluster: ClusterDescription?
 
-    /// Set if the tables were restored to an instant.
+    /// The restored tables. Nil unless the source was restored to a point in time.
     private(set) var past: PastTables?
-    /// The directory of the continuous backup's generation that contains that instant.
+    /// The directory of the generation that was restored. Nil unless the source is a continuous backup.
     private(set) var generation: String?
 
     init(_ path: String, at point: RestorePoint = .end, _ scratch: SQLScratch) throws {

@@ -32,7 +32,7 @@ struct SQLTables {
         return [(table, nil)]
     }
 
-    /// With `only`, the other shards are omitted. With `isPartial`, a node may lack shards. With `key`, only that key has to be current.
+    /// The up-to-date tables of all shards, or of `only`. `isPartial` tolerates missing shards. With `key`, only that key must be current.
     func all(only: [String], isPartial: Bool, key: [UInt8]?) throws -> [Part] {
         let (shards, withoutKeys): ([SQLSource.Shard], [String]) = try source.shards()
         if let unknown = only.first(where: { name in !shards.contains { $0.name == name } }) {

@@ -13,7 +13,7 @@ struct SQLViews {
     /// The views with the rows of keys.
     static let keyViews: [String] = mainViews + elementViews + [prefixView]
 
-    /// This view has many rows for each key, so it is copied only for a query that names it.
+    /// The view of key prefixes. It has many rows for each key, so it is copied only for a query that names it.
     private static let prefixView = "key_prefixes"
     private static let ledgerViews = ["log_entries", "log_writes", "log_reach"]
 
@@ -26,7 +26,7 @@ struct SQLViews {
         "key_range", "moved_keys", "open_transactions", "locks", "libraries", "open_sessions", "deferred_commands", "state", "migrations",
         "freshness",
     ]
-    /// These rows refer to each other by numbers that every shard uses, so a join over all shards would mix up keys.
+    /// Tables and views that are not combined across shards. They use row IDs that repeat in every shard, so a join would mix up keys.
     private static let internalNames: [String] = [
         "key_values", "named_keys", "found_keys", "key_elements", "elements", "element_rows", "long_values", "removed_collections",
         "absent_keys", "sessions", "deferred", "function_libraries", "key_transfers", "transaction_parts", "transaction_locks",
@@ -38,7 +38,7 @@ struct SQLViews {
     /// Whether the rows have to be copied into the shell's own database.
     var needsCopies: Bool { parts.count > Self.attachedMax }
 
-    /// `named` has the words in the queries, if they are known.
+    /// The statements that attach or copy the tables, and create the views. `named` has the words in the queries, if they are known.
     func statements(for named: Set<String>?) -> [String] {
         guard parts.count > 1 else { return attaching(Self.keyViews + ["guide"]) }
         let views = Self.keyViews + Self.shardViews + ["guide"]

@@ -6,7 +6,7 @@ package import DecreeStorage
 
 /// Applies logs to a temporary table, to find out what their entries did. It prints its progress.
 package final class ScratchReplay {
-    /// Writes to a temporary file are not paced, and its caches are small.
+    /// The storage environment for temporary tables. Its writes are not paced, and its caches are small.
     package static let environment: StorageEnvironment = {
         var limits = StorageLimits()
         limits.rowCacheBytesMax = 28 << 20
@@ -15,7 +15,7 @@ package final class ScratchReplay {
         return StorageEnvironment(vfs: LayeredVFS.plain, fileSystem: StorageEnvironment.onRealFileSystem().fileSystem, limits: limits)
     }()
 
-    /// The caller fills this with the table that the next log continues.
+    /// The table to replay on. Before each `run`, the caller fills it with the state that precedes the log.
     let table: BackupTable
     private var progress = ThrottledProgressLine()
 

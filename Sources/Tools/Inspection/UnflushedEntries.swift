@@ -8,7 +8,7 @@ import DecreeStorage
 /// The log entries that are not yet in a table's file, and may change what a query shows. A replica applies only what is in its log, so
 /// these include all such writes that it has applied.
 struct UnflushedEntries {
-    /// In slot order. A shared entry has one item for each of its writes.
+    /// The slot and stamp of each write, in slot order. A shared entry appears once for each of its writes.
     private(set) var writes: [(slot: Slot, stamp: Stamp)] = []
     /// The last slot of the log or of the table, whichever is later.
     private(set) var end: Slot

@@ -13,7 +13,7 @@ struct ChosenCommands {
     /// Identifies a command. All parts of a cross-shard transaction have the same ID.
     struct ID: Hashable {
         private let numbers: SIMD2<UInt64>
-        /// -1 for a cross-shard transaction.
+        /// The shard's index, or -1 for a cross-shard transaction.
         private let shard: Int32
         /// The command's position in its entry. -1 stands for the whole entry, and -2 for some part of it.
         fileprivate var position: Int32
@@ -31,7 +31,7 @@ struct ChosenCommands {
         }
     }
 
-    /// The event of a shard starting to serve keys from another shard.
+    /// Identifies the moment at which a shard starts to serve keys that moved from another shard.
     private struct Arrival: Hashable {
         let shard: UInt32
         let link: KeyTransfer.Link
@@ -165,8 +165,8 @@ struct ChosenCommands {
             && span.matchesKeys(of: command)
     }
 
-    /// A shard below feature level 7 has no positions, so its part of a batch is undone whole. This does the same for the other shards'
-    /// parts.
+    /// Chooses a batch in all its shards if one shard must undo its part whole, as a shard below feature level 7 must, since it records no
+    /// positions.
     private mutating func widenToWholeBatches(in logs: [ShardLog], meanwhile: (ShardLog, Slot) throws -> Void) throws {
         for log in logs {
             try log.forEachEntry(meanwhile: meanwhile) { row in

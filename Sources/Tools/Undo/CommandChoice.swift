@@ -16,9 +16,9 @@ package enum CommandChoice {
         /// The name for commands of which the log has only the results. Their `DEL` and `SET` are not what a client sent.
         static let resultName = "EVAL"
 
-        /// Compared with the entries' stamps. In milliseconds since 1970.
+        /// The range that a command's stamp must lie in, in milliseconds since 1970.
         let times: ClosedRange<UInt64>
-        /// A command has to write one of these.
+        /// A command matches only if it writes one of these keys.
         let keys: KeyFilter
         let commandNames: Set<String>
         let nodes: Set<String>

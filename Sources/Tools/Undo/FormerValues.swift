@@ -24,7 +24,7 @@ final class FormerValues {
     func contains(_ key: Key) -> Bool { values[key] != nil }
     func isWrittenSince(_ key: Key) -> Bool { values[key]?.isWrittenSince ?? false }
 
-    /// Nil if the key did not exist, or would have expired by `now`.
+    /// The key's former value. Nil if the key did not exist, or would have expired by `now`.
     func value(of key: Key, now: Int64) throws -> SavedValue? {
         try values[key]?.offset.flatMap { try spool.value(of: key, at: $0, now: now) }
     }

@@ -9,7 +9,7 @@ struct ShardLog {
     /// The entries after `start`, up to `end`. The log of a running cluster grows beyond that.
     typealias Part = (log: BackupLog, start: Slot, end: Slot)
 
-    /// The first stretch, which has the table that the log continues.
+    /// The oldest part of the log, whose snapshot the replay starts from.
     let first: LogStretch
     private(set) var parts: [Part]
     let nodeNames: [NodeID: String]
@@ -41,7 +41,7 @@ struct ShardLog {
         return logs.sorted { (order.firstIndex(of: $0.shard) ?? -1, $0.shard) < (order.firstIndex(of: $1.shard) ?? -1, $1.shard) }
     }
 
-    /// Every few megabytes, `meanwhile` is called with the last slot read.
+    /// Calls `body` for each entry, in slot order. Every few megabytes, `meanwhile` is called with the last slot read.
     func forEachEntry(meanwhile: (ShardLog, Slot) throws -> Void, _ body: (SlottedEntry) throws -> Void) throws {
         for part in parts {
             var reached = part.start
@@ -55,7 +55,7 @@ struct ShardLog {
 
     func entry(at slot: Slot) throws -> Entry? { try parts.first { $0.start < slot && slot <= $0.end }?.log.entry(at: slot) }
 
-    /// Such as `40 % of the log of shard1`.
+    /// A progress text, such as `40 % of the log of shard1`.
     func progress(at slot: Slot) -> String {
         "\(100 * parts[0].start.distance(to: slot) / max(parts[0].start.distance(to: end), 1)) % of the log of \(shard)"
     }

@@ -38,7 +38,7 @@ final class ShardReplay: WriteObserver {
     /// The first error of a callback. It is kept here, since the table's callbacks can only throw the table's error type.
     private var failure: (any Error)?
 
-    /// `table` is the table that the shard's log continues.
+    /// `table` must hold the shard's state before the log's first entry.
     init(
         of shard: String, on table: BackupTable, _ chosen: ChosenCommands, _ former: FormerValues,
         onChosenChange: @escaping (TracedWrite) throws -> Void
@@ -50,10 +50,10 @@ final class ShardReplay: WriteObserver {
         self.onChosenChange = onChosenChange
     }
 
-    /// Known once `run` has returned.
+    /// Whether a chosen command is still unfinished at the end of the log. Set by `run`.
     private(set) var hasUnfinishedChosenCommand = false
 
-    /// Returns which keys the shard serves at the end. Every few megabytes, `meanwhile` is called with the last slot applied.
+    /// Replays the log, and returns the shard's final key transfers. Every few megabytes, `meanwhile` gets the last slot applied.
     func run(_ log: ShardLog, meanwhile: @escaping (Slot) throws -> Void) throws -> KeyTransfers {
         var observer = BackupTable.ReplayObserver()
         observer.tracer = WriteTracer(self)
@@ -140,7 +140,7 @@ final class ShardReplay: WriteObserver {
         if hasChanged, !exchange(&begun.isReported, with: true) { try recordingFailure { try onChosenChange(write) } }
     }
 
-    /// Marks the keys of a write even if it changed nothing: a second `DEL` of a key still promises that the key is gone.
+    /// Marks a write's keys as written, even if it changed nothing: a second `DEL` still tells its client that the key is gone.
     private func markKeys(of write: TracedWrite, _ transfers: KeyTransfers) {
         for operation in write.operations {
             if let flush = operation as? Flush {

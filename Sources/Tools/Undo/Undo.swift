@@ -11,7 +11,7 @@ import DecreeSharding
 /// It keeps no state. A key that already has its former value is skipped, so a run can be repeated.
 package struct Undo {
     package struct Options {
-        /// Without this, the undo only shows its plan.
+        /// Whether to carry out the undo (`--yes`). Otherwise it only shows its plan.
         package var isConfirmed = false
         package var overwritesConflicts = false
         package var isJSON = false
@@ -25,9 +25,9 @@ package struct Undo {
     private let report: UndoReport
     private let toolKeys: ToolKeys
     private let past: UndoReplay
-    /// Sorted, so that adjacent keys belong to the same shard.
+    /// The keys that the chosen commands changed. They are sorted, so that each shard's keys are adjacent.
     private let keys: [Key]
-    /// One for each key.
+    /// The action for each element of `keys`.
     private var actions: [UndoAction] = []
 
     package static func run(_ choice: CommandChoice, from path: String, into access: NodeAccess, _ options: Options) throws(ExitFailure) {

@@ -83,7 +83,7 @@ final class UndoReport {
         try addItem(command)
     }
 
-    /// Such as `12 DEL, 1 SET`, with the most frequent first.
+    /// Formats command counts, most frequent first, such as `12 DEL, 1 SET`.
     static func text(of counts: [String: Int]) -> String {
         counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { "\($1) \($0)" }.joined(separator: ", ")
     }
@@ -98,7 +98,7 @@ final class UndoReport {
         )
     }
 
-    /// `keys` must be sorted.
+    /// Prints the first keys of each action, and the counts. `keys` must be sorted.
     func printPlan(_ keys: [Key], _ actions: [UndoAction]) {
         var counts: [String] = []
         for action in UndoAction.allCases {

@@ -47,7 +47,7 @@ final class ValueSpool {
         return (offset, hasTTL)
     }
 
-    /// Nil if the value has expired by `now`.
+    /// Reads the value that `add` stored at `offset`. Nil if it has expired by `now`.
     func value(of key: Key, at offset: UInt64, now: Int64) throws -> SavedValue? {
         try flush()
         var first = offset

@@ -9,7 +9,7 @@ package import DecreeStorage
 package struct BackupGeneration: Sendable {
     package let directory: String
     let manifest: FollowManifest
-    /// Notes for the operator about how this generation was chosen.
+    /// Notes for the operator on why this generation was chosen.
     private(set) var notes: [String] = []
     private(set) var hold: GenerationReadLock?
 
@@ -21,7 +21,7 @@ package struct BackupGeneration: Sendable {
     /// Finds the newest generation in the follower's directory that reaches the point. Nil if `path` is not such a directory. With
     /// `salvages`, a damaged log or a truncated snapshot is tolerated.
     static func find(_ point: RestorePoint, in path: String, salvages: Bool = false) throws -> BackupGeneration? {
-        // In a copy of a running follower's directory, a truncated snapshot is normal, and the previous generation is complete.
+        // Prefer an intact generation to salvaging: a copy of a running follower's directory often has a truncated newest snapshot.
         if salvages, let whole = try? find(point, in: path) { return whole }
         let listed = try FollowManifest.all(inCopy: path)
         let unlisted = FollowManifest.generations(in: path).filter { !listed.map(\.directory).contains($0) }
@@ -78,7 +78,7 @@ package struct BackupGeneration: Sendable {
         let reaching = try all.filter { try $0.reaches(point) }
         let flushing = try reaching.filter { try $0.entry(at: point)?.row.entry.flush != nil }
         if case let candidates = flushing.isEmpty ? reaching : flushing, var newest = candidates.last {
-            // A restored cluster reuses the same slots.
+            // A restored cluster reuses slot numbers, so two generations may have different entries at the named slot.
             if let other = try candidates.first(where: {
                 try $0.entry(at: point)?.row.entry.stamp != newest.entry(at: point)?.row.entry.stamp
             }) {
@@ -124,7 +124,7 @@ package struct BackupGeneration: Sendable {
 
     func checkSnapshot(of shard: FollowManifest.Shard) throws(ExitFailure) {
         let path = FollowManifest.tablePath(of: shard.name, in: directory)
-        try BackupManifest.check(path, bytes: shard.bytes, hash: shard.hash, shard.seal, listedIn: FollowManifest.name)
+        try BackupManifest.requireUnchangedTable(path, bytes: shard.bytes, hash: shard.hash, shard.seal, listedIn: FollowManifest.name)
     }
 
     /// Copies each shard's snapshot to its `path`, and pairs it with its log.
@@ -142,7 +142,7 @@ package struct BackupGeneration: Sendable {
         try environment.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
     }
 
-    /// Nil if the generation has no cluster file.
+    /// The cluster as the generation's cluster file describes it. Nil if there is no such file.
     func cluster() throws(ExitFailure) -> ClusterDescription? {
         let path = "\(directory)/\(SavedClusterFile.name)"
         if let text = manifest.clusterFile { return try ParsedFile(text: text, name: path).cluster }

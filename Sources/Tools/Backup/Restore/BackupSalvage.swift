@@ -11,9 +11,9 @@ struct BackupSalvage {
     private(set) var clusterName: String
     /// The paths of the new tables, by shard name.
     private(set) var tables: [String: String] = [:]
-    private(set) var found = SalvageReport()
+    private(set) var salvageReport = SalvageReport()
     /// The shards that may already have been incomplete in the backup.
-    private(set) var incomplete: [String] = []
+    private(set) var incompleteShards: [String] = []
     /// Nil if the users can't be recovered from the backup.
     private(set) var users: SavedUsers?
 
@@ -27,14 +27,14 @@ struct BackupSalvage {
             let owner = ReplicaOwner(backupOf: shard, in: clusterName)
             let outcome = try TableSalvage.run(from: DamagedTable(path: file), to: table.path, as: owner, slot: slot)
             tables[shard] = table.path
-            found.losses[shard] = outcome.losses
-            // The restore warns if it has no users.
+            salvageReport.losses[shard] = outcome.losses
+            // Ignore unreadable users here: the restore warns later if the backup yields none.
             if !isDirectory.boolValue, let text = outcome.aclUsersJSON { users = try? SavedUsers(text: text, from: file) }
         }
         let hasKeys = try tables.values.contains {
             try BackupTable(path: $0, environment: .onRealFileSystem()).appliedPosition().keyCount > 0
         }
-        guard hasKeys || found.losses.values.contains(where: { $0.isLostKeyCountExact && $0.lostKeys.count == 0 }) else {
+        guard hasKeys || salvageReport.losses.values.contains(where: { $0.isLostKeyCountExact && $0.lostKeys.count == 0 }) else {
             throw ExitFailure.inputOutput("\(path) has no key left to salvage: take another copy or backup")
         }
     }
@@ -49,7 +49,7 @@ struct BackupSalvage {
         if let manifest = try? BackupManifest.read(path) {
             manifest.warning.map(report)
             clusterName = manifest.cluster
-            incomplete = manifest.incomplete ?? []
+            incompleteShards = manifest.incomplete ?? []
             users = try SavedUsers(backup: path)
             return manifest.shards.map { ($0.name, "\(path)/\($0.file)", .exactly(Slot($0.slot))) }
         }
@@ -57,14 +57,14 @@ struct BackupSalvage {
         let shards = names.filter { $0.hasSuffix(".sqlite") }.map { String($0.dropLast(".sqlite".count)) }.filter { !$0.contains(".") }
             .sorted()
         report("\(BackupManifest.name) can't be read, so SHARDS MAY BE MISSING: the backup has tables of \(shards.count)")
-        incomplete = cluster.shards.map(\.name)
+        incompleteShards = cluster.shards.map(\.name)
         if names.contains(SavedUsers.name) { users = try SavedUsers(in: path) }
         return shards.map { ($0, "\(path)/\($0).sqlite", .atLeast(.none)) }
     }
 }
 
 extension ReplicaOwner {
-    /// The owner for a table that belongs to no node yet.
+    /// A placeholder owner for a backup's table, which belongs to no node yet.
     init(backupOf shard: String, in cluster: String) {
         self.init(cluster: cluster, nodeName: "", node: NodeID(rawValue: 1), shardName: shard, shard: ShardID(name: shard))
     }

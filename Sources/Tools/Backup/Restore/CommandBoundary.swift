@@ -7,7 +7,7 @@ import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 
-/// A reason why `--before` might not restore these keys exactly as they were just before the command.
+/// A reason why `restore --before` might not give `keys` exactly the values that they had just before the command.
 package struct BoundaryDoubt {
     let shard: String
     let keys: [Key]
@@ -28,7 +28,7 @@ struct CommandBoundary {
     private let named: LoggedShard
     private let entry: Entry
     private let time: UInt64
-    /// Nil for an entry that has no command.
+    /// The named entry's command, if it has one.
     private let command: SessionCommand?
     /// For each shard that has a part of the command, the slot before that part.
     private(set) var anchors: [String: Slot] = [:]
@@ -38,8 +38,8 @@ struct CommandBoundary {
     /// The command's ID, if it is a cross-shard transaction.
     var transaction: TransactionID? { command?.mutation.prepareRequest?.id }
 
-    /// Whether the shard's end must not move later, because the command would then be restored. Any other shard's part belongs to a
-    /// transaction, which still lacks its part in the named shard.
+    /// Whether the shard's end must not move later, because that would restore the command. Other shards may pass their part of a
+    /// transaction: without its part in the named shard, it still can't commit.
     func isFinal(in shard: String) -> Bool { shard == named.name || isFlush && anchors[shard] != nil }
 
     /// The entry's commands, up to and including the named one.
@@ -68,12 +68,12 @@ struct CommandBoundary {
         for shard in shards { ends.append(try findEnd(of: shard)) }
         guard transaction != nil, name.position ?? 0 > 0 else { return }
         let whole = CommandName(shard: named.name, name.slot)
-        doubt(
+        recordDoubt(
             in: named.name,
             "a node has joined it with earlier commands into one transaction across shards, and --before \(whole) leaves out all")
     }
 
-    private mutating func doubt(in shard: String, keys: [Key] = [], _ text: String) {
+    private mutating func recordDoubt(in shard: String, keys: [Key] = [], _ text: String) {
         doubts.append(BoundaryDoubt(shard: shard, keys: keys, text: "--before \(name) can't be exact: \(text)"))
     }
 
@@ -107,8 +107,8 @@ struct CommandBoundary {
         return found.first { $0.id == id }?.slot
     }
 
-    /// The end of a shard that has no part of the command. No log orders commands across shards, so stamps decide. Records a doubt where
-    /// they can't: if they come from two clocks, or the commands may belong to one pipeline.
+    /// Finds the end of a shard that has no part of the command by comparing stamps, since no log orders commands across shards. Records a
+    /// doubt where stamps are unreliable: if they come from two clocks, or the commands may belong to one pipeline.
     private mutating func endByTime(of shard: LoggedShard) throws -> Slot {
         var end = try shard.end(at: time)
         guard !isFlush, let kind = (name.position == nil ? commands.first : commands.last)?.commandNames.first else {
@@ -132,7 +132,7 @@ struct CommandBoundary {
                 }
                 guard let first = doubtful.first else { continue }
                 let otherName = CommandName(shard: shard.name, row.slot, position: first.position)
-                doubt(
+                recordDoubt(
                     in: shard.name, keys: doubtful.contains { $0.writes.contains(where: \.isFlush) } ? [] : doubtful.flatMap(\.writtenKeys),
                     "the \(first.commandNames.first ?? "write") at \(otherName) \(hasOneClock ? "may be of the same pipeline" : "is within a second of it"), and no log has the order of the two"
                 )
@@ -163,7 +163,7 @@ struct CommandBoundary {
     /// the restore aborts a transaction that had committed.
     func doubts(at cut: BackupCut, of shards: [LoggedShard], isLeftOut: (TransactionID) throws -> Bool) throws -> [BoundaryDoubt] {
         var result = self
-        // A flush conflicts with every command in flight, but none of those had been answered when it arrived.
+        // A flush raises no doubt: it conflicts with every command in flight, but none of those had been answered when the flush arrived.
         for shard in shards where !isFlush {
             guard let anchor = anchors[shard.name], let part = try shard.log.entry(at: anchor.next)?.command else { continue }
             let keys = (shard.name == named.name ? commands : part.mutation.loggedCommands).flatMap(\.writtenKeys)
@@ -179,7 +179,9 @@ struct CommandBoundary {
             let waits =
                 try !holders.contains { $0 == transaction }
                 && (deferred.hasWaitingCommand(ahead: part, using: used) || holders.contains(where: isLeftOut))
-            if skipsWrite || waits { result.doubt(in: shard.name, keys: keys, "it has waited for commands that no instant has without it") }
+            if skipsWrite || waits {
+                result.recordDoubt(in: shard.name, keys: keys, "it has waited for commands that no instant has without it")
+            }
         }
         return result.doubts
     }

@@ -14,7 +14,7 @@ package struct LogStretch {
     package let log: BackupLog
     /// The last slot that the previous generation also has. Nil if there is no previous generation, or a gap lies between them.
     package let repeatedUpTo: Slot?
-    /// The slot of the table that `copySnapshot` makes. Nil if there is no table that the log continues.
+    /// The last applied slot of the table that `copySnapshot` writes. Nil if there is no table to replay the log on.
     package let snapshotSlot: Slot?
     package let copySnapshot: @Sendable (BackupTable) throws -> Void
     /// An upper bound on the stamps of the entries before the log.
@@ -40,7 +40,7 @@ package struct ContinuousBackupLogs {
     package struct Generation {
         package let cluster: ClusterDescription?
         package let stretches: [LogStretch]
-        /// In milliseconds since 1970.
+        /// The period that the generation covers, in milliseconds since 1970.
         package let times: ClosedRange<UInt64>
         /// Whether this generation continues the previous one. False for the first one, and after a gap.
         package let isContinuation: Bool
@@ -60,7 +60,7 @@ package struct ContinuousBackupLogs {
     package private(set) var generations: [Generation] = []
     /// Warnings for the user about files that end early.
     package private(set) var warnings: [String] = []
-    /// The caller must keep this for as long as it reads the logs.
+    /// Prevents deletion of the generations. The caller must keep the lock alive while it reads the logs.
     package let hold: GenerationReadLock?
     /// The start time of the oldest generation, if that one was skipped.
     private let oldest: UInt64?
@@ -69,7 +69,7 @@ package struct ContinuousBackupLogs {
     package init(in path: String, since time: UInt64 = 0, through last: String? = nil) throws {
         var all = try FollowManifest.all(inCopy: path)
         if let index = all.firstIndex(where: { $0.directory == last }) { all.removeLast(all.count - index - 1) }
-        // A snapshot may contain entries from a leader whose clock was ahead.
+        // Allow for clock skew: a snapshot may contain entries that a leader with a fast clock stamped later than `since`.
         let first = all.lastIndex { $0.manifest.since + EntryWriteTimes.clockSkewMillisecondsMax <= time } ?? 0
         oldest = all.prefix(first).first?.manifest.since
         hold = all.dropFirst(first).first.map { GenerationReadLock($0.directory) }
@@ -94,7 +94,7 @@ package struct ContinuousBackupLogs {
             return try log?.entry(at: name.slot).map { (directory, $0, manifest.since) }
         }
         guard let last = found.last else { return nil }
-        // A restored cluster reuses the same slots.
+        // A restored cluster reuses slot numbers, so two generations may have different entries at the named slot.
         if let other = found.first(where: { $0.entry.stamp != last.entry.stamp }) {
             throw ExitFailure.configuration("\(other.directory) and \(last.directory) have different entries at \(name): name one of them")
         }

@@ -7,9 +7,9 @@ package import DecreeStorage
 package struct GenerationCopy {
     /// The manifest as of the last round that the files fully contain. Nil if there is no such round.
     package private(set) var manifest: FollowManifest?
-    /// Why that is not the last listed round.
+    /// Why the files end before the last round that the manifest lists. Nil if they are complete.
     private(set) var shortfall: String?
-    /// Whether the shortfall is damage, which an incomplete copy can't explain.
+    /// Whether the files end early because they are damaged, and not merely because they were copied incompletely.
     private(set) var isDamaged: Bool = false
 
     /// Reads all logs. With `salvages`, missing or truncated snapshots are accepted.
@@ -34,7 +34,7 @@ package struct GenerationCopy {
             }
             held.until = min(held.until, max(time ?? 0, 1) - 1)
         }
-        // A file that can't be read is reported when the users are restored.
+        // Check only that the users' file is complete. If it is unreadable, restoring the users reports that.
         if let version = listed.usersVersion {
             held.usersVersion = SavedUsers.newestVersion(inGeneration: directory)
             if held.usersVersion ?? -1 < version {

@@ -5,7 +5,7 @@ import Glibc
 package final class GenerationReadLock: Sendable {
     private let descriptor: Int32
 
-    /// If the lock can't be taken, the reader continues without it.
+    /// Takes the lock if possible. A failure is ignored, and the tool then reads without the lock.
     init(_ directory: String) {
         descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if descriptor >= 0 { flock(descriptor, LOCK_SH | LOCK_NB) }

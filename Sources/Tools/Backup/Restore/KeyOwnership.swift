@@ -12,7 +12,7 @@ package struct KeyOwnership {
     package private(set) var lagging: Set<String> = []
     private let transfers: [String: KeyTransfers]
 
-    /// During a handover, neither shard serves the keys. The source has their latest state until the receiver has opened.
+    /// Derives the ranges from each table's transfers. Keys in mid-handover count for the source shard, which has their latest state.
     package init(_ transfers: [String: KeyTransfers]) {
         self.transfers = transfers
         let byNumber = Dictionary(transfers.map { (ShardID(name: $0).rawValue, $1) }) { $1 }
@@ -27,7 +27,7 @@ package struct KeyOwnership {
         self.ranges = ranges
     }
 
-    /// For replicas of different shards, which may be far apart in time. If several tables have a key, its most recent owner wins.
+    /// Derives the ranges for tables that may be far apart in time. If several tables have a key, its most recent owner wins.
     package init(_ transfers: [String: KeyTransfers], laggingIn cluster: ClusterDescription) {
         self.init(transfers)
         for stretch in cluster.history.stretches {
@@ -48,7 +48,7 @@ package struct KeyOwnership {
         }
     }
 
-    /// The link under which the receiver knows this transfer.
+    /// The link that identifies `transfer` in the receiving shard's table.
     private static func arrival(of transfer: KeyTransfer, from shard: String) -> KeyTransfer.Link {
         if case .split = transfer.link { .first } else { .mergeFrom(ShardID(name: shard).rawValue) }
     }
@@ -69,7 +69,7 @@ package struct KeyOwnership {
                 rest.flatMap { $0.subtracting(range) }
             }
             guard let keys = missing.first else { continue }
-            // An outdated cluster file does not know of a split, but the table does.
+            // Ask the table whether the keys moved away, since an outdated cluster file may not list the split.
             let haveLeft = transfers[origin.name]?.all.contains { $0.hasLeft && $0.keys.contains(keys.lower) } ?? false
             guard haveLeft || origin.isRemoved || cluster.history.family(of: origin).count > 1 || origin.target != nil else {
                 continue

@@ -6,10 +6,10 @@ package import DecreeStorage
 
 /// How `decree history` names a command: `SHARD:SLOT`, or `SHARD:SLOT.POSITION` for one of several in that entry.
 package struct CommandName: Hashable, Sendable, CustomStringConvertible {
-    /// Optional if the cluster has only one shard.
+    /// The shard's name. It may be omitted if the cluster has only one shard.
     package let shard: String?
     package let slot: Slot
-    /// Nil stands for the whole entry.
+    /// The command's position in the entry. Nil names the whole entry.
     package let position: Int?
 
     package init(shard: String?, _ slot: Slot, position: Int? = nil) {

@@ -12,8 +12,8 @@ import DecreeStorage
 struct MoveLog {
     private typealias Attempts = [UInt64: ClosedRange<UInt64>]
 
-    /// The transfers of the table that the log continues.
-    private let before: KeyTransfers
+    /// The shard's key transfers before the log's first entry.
+    private let initialTransfers: KeyTransfers
     private var handOvers: [KeyTransfer.Link: Attempts] = [:]
     private var opens: [KeyTransfer.Link: Attempts] = [:]
     /// For each attempt, the `slotsBefore` of its first `open`: the slot of the handover, plus the source's own `slotsBefore` at that slot.
@@ -26,7 +26,7 @@ struct MoveLog {
     private var removals: [KeyTransfer.Link: (slot: UInt64, attempt: UInt64)] = [:]
 
     init(_ log: BackupLog, before: KeyTransfers) throws(StorageError) {
-        self.before = before
+        self.initialTransfers = before
         ownSlotsBeforeMax = before.slotsBefore
         try log.forEachEntryBatch(through: log.lastSlot) { entries in
             for row in entries {
@@ -62,12 +62,13 @@ struct MoveLog {
 
     /// Whether the shard has handed over all its keys in a merge.
     var hasMerged: Bool {
-        before.merge?.stage ?? .copying >= .handedOver || removals.keys.contains { if case .mergeInto = $0 { true } else { false } }
+        initialTransfers.merge?.stage ?? .copying >= .handedOver
+            || removals.keys.contains { if case .mergeInto = $0 { true } else { false } }
     }
 
     /// Whether the shard serves the keys that arrive over `link` by `slot`. Only the last attempt can have opened.
     func hasOpened(_ link: KeyTransfer.Link, by slot: UInt64) -> Bool {
-        before[link]?.hasArrived == true || opens[link]?.max { $0.key < $1.key }?.value.lowerBound ?? .max <= slot
+        initialTransfers[link]?.hasArrived == true || opens[link]?.max { $0.key < $1.key }?.value.lowerBound ?? .max <= slot
     }
 
     /// The dependencies between the logs' steps. A shard without a log imposes none. With `sourcesMayLag`, neither does a source whose log
@@ -91,7 +92,7 @@ struct MoveLog {
         _ sourceMayLag: Bool
     ) -> [MoveStep] {
         guard let giving = logs[source.name], let taking = logs[receiver.name] else { return [] }
-        let given = giving.before[source.link]
+        let given = giving.initialTransfers[source.link]
         let opens = taking.opens[receiver.link] ?? [:]
         var steps: [MoveStep] = opens.compactMap { attempt, slots in
             guard given?.stage ?? .copying < .handedOver, given?.attempt ?? 0 <= attempt,
@@ -103,7 +104,7 @@ struct MoveLog {
             return MoveStep(
                 own: PreparedSlot(shard: receiver.name, slot: slots.lowerBound), needs: PreparedSlot(shard: source.name, slot: handOver))
         }
-        if let removal = giving.removals[source.link], taking.before[receiver.link]?.hasArrived != true {
+        if let removal = giving.removals[source.link], taking.initialTransfers[receiver.link]?.hasArrived != true {
             let open = opens.filter { $0.key >= removal.attempt }.values.map(\.upperBound).max() ?? .max
             steps.append(
                 MoveStep(own: PreparedSlot(shard: source.name, slot: removal.slot), needs: PreparedSlot(shard: receiver.name, slot: open)))

@@ -43,7 +43,7 @@ package struct NodeRestore {
         try RestorePlan.checkIsFree(directory)
     }
 
-    /// A `NodeRecovery.Restore`.
+    /// Restores the node's files in `old` into `new`, and returns the report's lines. It implements `NodeRecovery.Restore`.
     package static func recover(from old: String, _ file: ParsedFile, node: String, into new: String) throws(ExitFailure) -> [String] {
         var lines: [String] = []
         _ = try NodeRestore(try RestoreSource([old], point: .end), file.cluster, of: "the map", nodeName: node, directory: new)
@@ -138,7 +138,7 @@ package struct NodeRestore {
         }
     }
 
-    /// Includes the files of other nodes' shards, so that all nodes reach the same verdict.
+    /// A key lookup for each shard's file in the backup. It includes other nodes' shards, so that all nodes reach the same verdict.
     private func storedKeys(of backup: String, _ plan: RestorePlan) throws(StorageError) -> [ShardID: StoredKeyLookup?] {
         var stored: [ShardID: StoredKeyLookup?] = [:]
         for shard in cluster.shards {

@@ -14,7 +14,7 @@ package struct PastTables {
     package let keys: KeyOwnership?
     /// The shards that may lack acknowledged writes.
     package let incomplete: [String]
-    /// Nil if the source has no logs.
+    /// How the logs were applied to reach the instant. Nil if the source has no logs.
     package var rewind: Rewind?
     var salvagedUsers: SavedUsers?
     /// The failure that the command exits with after writing its result. Nil if the requested keys lack no writes, or the user accepted
@@ -66,7 +66,7 @@ package struct PastKeys: SavedKeys {
         try forEachKey(in: filter, libraries: { _ in }, body)
     }
 
-    /// Every shard has all function libraries, so `libraries` gets them more than once.
+    /// Calls `body` for each matching key, and `libraries` once per table. Every table has all function libraries, so they repeat.
     func forEachKey(in filter: KeyFilter, libraries: ([FunctionLibrary]) -> Void, _ body: (Key, any ReadableRows) throws -> Void) throws {
         for (path, ranges) in tables {
             let rows = try BackupRows(path: path, scratchPath: "\(scratch)/migrated.copy")

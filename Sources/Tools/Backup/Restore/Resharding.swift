@@ -32,7 +32,7 @@ enum Resharding {
             let rows = try BackupRows(path: path, scratchPath: "\(directory)/\(name).upgraded")
             times[name] = rows.expiryClockMilliseconds
             try requireClocksAgree(times)
-            // A shard that has only just started may not have them yet.
+            // A shard that has only just started may not have the libraries yet, so try the next table.
             if libraries?.isEmpty ?? true { libraries = rows.functionLibraries }
             try rows.forEachRowInTransferFormat(in: ranges) { key, row in
                 guard let ordinal = cluster.ordinal(owning: key) else {

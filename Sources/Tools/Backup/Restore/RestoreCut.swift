@@ -15,8 +15,8 @@ struct RestoreCut {
     private let logs: [String: MoveLog]
     private let cluster: ClusterDescription
 
-    /// With `logsMayLag`, an old copy of a merged shard is used only if keys are missing without it, since its log would hold the others
-    /// back.
+    /// Finds the cut. With `logsMayLag`, an old copy of a merged shard is used only if keys are missing without it, since its short log
+    /// would force an earlier cut on the other shards.
     init(_ all: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool) throws {
         var logs: [String: MoveLog] = [:]
         for shard in all { logs[shard.name] = try MoveLog(shard.log, before: try shard.table.keyTransfers()) }
@@ -63,14 +63,14 @@ struct RestoreCut {
         }
     }
 
-    /// The shards without a table that may have had newer values for some keys than any table has.
+    /// The shards that the restore has no table of, and whose keys may have had newer values than the other tables hold.
     var absent: [String] {
         (cluster.shards + cluster.removedShards).filter { shard in
             logs[shard.name] == nil && (shard.source != nil || shard.target != nil) && !laterShardsHaveKeys(of: shard)
         }.map(\.name)
     }
 
-    /// The last spare shard whose keys are missing. It is tried first, since it may also have the keys of earlier ones.
+    /// The latest `spare` shard whose keys no table in use has. It is added first, since it may also hold the keys of earlier ones.
     private func lastNeeded(of spare: [ShardDescription]) -> ShardID? {
         let needed = spare.filter { !laterShardsHaveKeys(of: $0) }.map(\.id)
         let earlier = Set<ShardID>(cluster.history.stretches.flatMap { $0.holders.filter(needed.contains).dropLast() })

@@ -13,13 +13,13 @@ package struct RestorePlan: Hashable, Sendable {
         package let shard: ShardDescription
         package let path: String
         package let slot: Slot
-        /// Nil for a single-file backup, which has no `backup.json`.
+        /// The file's entry in `backup.json`. Nil for a single-file backup, which has no manifest.
         fileprivate let saved: BackupManifest.Shard?
     }
 
     /// The shards with a replica on this node, in the cluster's order.
     package let items: [Item]
-    /// Warnings that do not prevent the restore.
+    /// Warnings for the operator, which do not prevent the restore.
     package let notes: [String]
 
     /// Whether the backup has the same shards as the cluster file. If not, its keys must be resharded.
@@ -78,7 +78,7 @@ package struct RestorePlan: Hashable, Sendable {
         self.notes = notes
     }
 
-    /// Nil for a directory.
+    /// Opens `path` as a single-file backup. Nil if `path` is not an existing file.
     private static func singleFile(_ path: String) throws(ExitFailure) -> StoredTable? {
         var isDirectory: ObjCBool = false
         guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory), !isDirectory.boolValue else { return nil }
@@ -124,6 +124,6 @@ package struct RestorePlan: Hashable, Sendable {
 
     /// Verifies a file against its manifest entry. Reads the whole file, in chunks.
     package static func check(_ path: String, _ saved: BackupManifest.Shard) throws(ExitFailure) {
-        try BackupManifest.check(path, bytes: saved.bytes, hash: saved.hash, saved.seal, listedIn: BackupManifest.name)
+        try BackupManifest.requireUnchangedTable(path, bytes: saved.bytes, hash: saved.hash, saved.seal, listedIn: BackupManifest.name)
     }
 }

@@ -8,7 +8,7 @@ import DecreeShardState
 import DecreeSharding
 package import DecreeStorage
 
-/// A shard's table, which may be modified, and a log that continues it.
+/// A writable copy of a shard's table, and the log that can be replayed on it.
 package struct LoggedShard {
     package let name: String
     package let table: BackupTable

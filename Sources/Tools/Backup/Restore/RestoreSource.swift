@@ -24,10 +24,10 @@ package struct RestoreSource {
     let salvages: Bool
     /// The keys that should have all their writes up to the point. Nil if missing writes only cause a warning.
     private let wantedKeys: KeyFilter?
-    /// The keys whose logs must reach the point. Otherwise nothing is written.
+    /// The keys whose logs must reach the restore point. If they do not, the restore writes nothing.
     private var requiredKeys: KeyFilter? { salvages ? nil : wantedKeys }
 
-    /// A flush less than this long before the instant is probably the one that the operator wants to leave out.
+    /// The restore warns of a flush within this time before the restore point, since the operator probably wants to exclude that flush.
     private static let flushWarningMilliseconds: UInt64 = 60_000
 
     package init(_ paths: [String], point: RestorePoint, salvages: Bool = false, requiring requiredKeys: KeyFilter? = nil)
@@ -61,15 +61,17 @@ package struct RestoreSource {
         }
     }
 
-    /// Nil unless the source is a continuous backup.
+    /// The directory of the generation to restore. Nil unless the source is a continuous backup.
     package var generationDirectory: String? { if case .followed(let generation) = kind { generation.directory } else { nil } }
 
-    /// Brings the source's own shards to the point. `directory` must exist, and receives copies of the tables that need changes.
+    /// Restores the tables to the restore point, without resharding. `directory` must exist, and receives copies of the tables to change.
     package func tables(in directory: String, report: (String) -> Void) throws -> PastTables {
         var source = self
         var map: ParsedFile?
         if case .nodes(var paths) = kind {
-            if point != .end { paths = try paths.enumerated().map { try StoppedNodes.stopped($1, copyingTo: "\(directory)/node.\($0)") } }
+            if point != .end {
+                paths = try paths.enumerated().map { try StoppedNodes.directoryOrCopy($1, copyingTo: "\(directory)/node.\($0)") }
+            }
             source.kind = .nodes(paths)
             map = try StoppedNodes.mapFile(of: paths)
             if map == nil { _ = try ReplicaPaths.all(in: paths[0]) }
@@ -104,16 +106,16 @@ package struct RestoreSource {
         return try failing { try StoppedNodes.mapFile(of: paths) }
     }
 
-    /// Nil unless the source is the directory of one node.
+    /// The name of the source's node. Nil unless the source is the directory of exactly one node.
     var nodeName: String? { if case .nodes(let paths) = kind, paths.count == 1 { StoppedNodes.nodeName(of: paths[0]) } else { nil } }
 
-    /// The source itself, if it is a plain backup of these shards.
+    /// The source's path, if it is a plain backup with the shards of `cluster`, and so needs no conversion.
     func backup(of cluster: ClusterDescription) throws(ExitFailure) -> String? {
         guard case .backup(let path) = kind, !salvages else { return nil }
         return try RestorePlan.fits(path, cluster) ? path : nil
     }
 
-    /// `decree restore --out`.
+    /// `decree restore --out`: converts the source at `paths` into a plain backup at `out`.
     package static func writeBackup(
         of paths: [String], point: RestorePoint, salvages: Bool, requiring requiredKeys: KeyFilter?, to out: String,
         configurationPath: String?
@@ -217,7 +219,7 @@ package struct RestoreSource {
             incomplete.formUnion(try shardsInDoubt(rewind.doubts, report))
             let paths = Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }
             try found.lines(for: paths).forEach(report)
-            incomplete.formUnion(found.incomplete)
+            incomplete.formUnion(found.incompleteShards)
             // Stopped nodes acknowledged the writes in their logs, including those past a cut that another shard's log forces.
             let cutShort = nodes != nil && point == .end ? rewind.heldBackShards : []
             return PastTables(
@@ -227,10 +229,10 @@ package struct RestoreSource {
         switch kind {
         case .backup(let path) where salvages:
             let saved = try BackupSalvage(path, for: cluster(), report: report) { Self.scratchPath($0, in: directory) }
-            try saved.found.lines(for: saved.tables).forEach(report)
+            try saved.salvageReport.lines(for: saved.tables).forEach(report)
             let keys = KeyOwnership(
                 try saved.tables.mapValues { try BackupTable(path: $0, environment: .onRealFileSystem()).keyTransfers() })
-            let incomplete = Set(saved.incomplete + saved.found.incomplete).sorted()
+            let incomplete = Set(saved.incompleteShards + saved.salvageReport.incompleteShards).sorted()
             return PastTables(
                 clusterName: saved.clusterName, paths: saved.tables, keys: keys, incomplete: incomplete, salvagedUsers: saved.users,
                 loss: loss(in: incomplete))
@@ -278,12 +280,12 @@ package struct RestoreSource {
         // A log that ends early also holds back the shards that it shares a transaction or a move of keys with.
         let heldBack = incomplete.isEmpty ? [] : rewind.heldBackShards
         return incomplete.union(heldBack).union(rewind.keys.lagging).sorted().filter { name in
-            // A damaged shard may also have lost the record of which keys it had.
+            // When salvaging, ignore the key ranges: a damaged shard may have lost its record of them.
             salvages || (rewind.keys.ranges[name] ?? [.all]).contains { wantedKeys.mayMatch(from: $0.lower, before: $0.upper) }
         }
     }
 
-    /// The loss that a backup's own manifest records.
+    /// The failure to exit with if the backup's manifest lists incomplete shards.
     func loss(ofBackup path: String) -> ExitFailure? { loss(in: Self.incompleteShards(ofBackup: path)) }
 
     private static func incompleteShards(ofBackup path: String) -> [String] { (try? BackupManifest.read(path))?.incomplete ?? [] }

@@ -15,11 +15,11 @@ package struct Rewind {
     /// The restore's own entries, applied to each table after the cut.
     package let added: [String: [SlottedEntry]]
     package let keys: KeyOwnership
-    /// See `RestoreCut.absent`.
+    /// The shards that have no table here, and may have had newer values. See `RestoreCut.absent`.
     package let absent: [String]
     /// False if a table already contained a transaction whose part is missing from another shard's log.
     package let isWhole: Bool
-    /// Empty unless the point is a command.
+    /// Why a restore `--before` a command may be inexact. Empty for any other restore point.
     package let doubts: [BoundaryDoubt]
 
     /// The shards whose cut lies before the end that the point allows.

@@ -5,11 +5,11 @@ import DecreeStorage
 
 /// What a salvage lost in each shard, and the report for the operator.
 struct SalvageReport {
-    /// Keyed by shard name.
+    /// Each shard's losses, by shard name.
     var losses: [String: TableLosses] = [:]
 
     /// The shards that may lack something.
-    var incomplete: [String] { losses.filter { !$0.value.isEmpty }.keys.sorted() }
+    var incompleteShards: [String] { losses.filter { !$0.value.isEmpty }.keys.sorted() }
 
     /// The report's lines. `tables` are the paths of the finished tables, by shard name.
     func lines(for tables: [String: String]) throws(StorageError) -> [String] {

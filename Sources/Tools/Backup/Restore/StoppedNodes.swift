@@ -21,7 +21,7 @@ struct StoppedNodes {
     private let withoutMap: [String]
     /// Replicas that never joined a group, although their shard has started.
     private let leftOut: [StoredReplica]
-    /// Whether the map's replicas have two histories. For directories with no shard in common, that is the only sign of two clusters.
+    /// Whether the map's replicas have different first members. Nothing else reveals two clusters if the directories share no shard.
     private let hasTwoMaps: Bool
 
     /// `given` is the restore's cluster file. It is used if the nodes have no map written by `decree apply`.
@@ -41,7 +41,7 @@ struct StoppedNodes {
             try? StoredReplica(directory: "\($0)/\(ReplicaPaths.mapFolder)").bootstrapMembersIfJoined
         }
         hasTwoMaps = Set(mapGroups.filter { !$0.isEmpty }).count > 1
-        // A node may have only the map.
+        // Skip the directories that hold only the map, and no replica of a shard.
         let others = try paths.filter { try (try? ReplicaPaths.all(in: $0)) != nil || MapCopy.read($0) == nil }
         let directories = others.isEmpty ? paths : others
         let (all, damaged) = try Self.read(directories.flatMap { try DataPath.replicas(ofNode: $0) })
@@ -61,7 +61,7 @@ struct StoppedNodes {
         }
         replicas = try (cluster.shards + cluster.removedShards.filter { !$0.isSplitCancelled }).compactMap { shard in
             let own = all.filter { $0.owner.shardName == shard.name && !$0.bootstrapMembersIfJoined.isEmpty }
-            let unusable = try damaged[shard.name, default: []] + Self.setAside(shard, in: paths, aheadOf: own)
+            let unusable = try damaged[shard.name, default: []] + Self.quarantinedReplicas(shard, in: paths, aheadOf: own)
             let owner = ReplicaOwner(cluster, cluster.nodes[0], shard)
             if let found = try StoppedShard(owner, members: own, damaged: unusable, salvages: salvages) { return found }
             // A new shard may never have started, and a merged one may be empty. `KeyOwnership` determines whether it had keys.
@@ -90,8 +90,9 @@ struct StoppedNodes {
         return (intact, damaged)
     }
 
-    /// The replicas that were set aside, and may have writes that the shard's present members lack.
-    private static func setAside(_ shard: ShardDescription, in paths: [String], aheadOf members: [StoredReplica]) throws -> [StoppedShard
+    /// The shard's quarantined replicas that may have writes that its present members lack.
+    private static func quarantinedReplicas(_ shard: ShardDescription, in paths: [String], aheadOf members: [StoredReplica]) throws
+        -> [StoppedShard
         .Damaged]
     {
         guard !shard.isRemoved else { return [] }
@@ -144,7 +145,7 @@ struct StoppedNodes {
     }
 
     /// Returns `path` if its node is stopped. Otherwise returns a copy at `folder`, which looks like the directory after a crash.
-    static func stopped(_ path: String, copyingTo folder: String) throws -> String {
+    static func directoryOrCopy(_ path: String, copyingTo folder: String) throws -> String {
         do throws(StorageError) {
             try NodeDirectoryLock(reading: path).release()
             return path
@@ -172,7 +173,7 @@ struct StoppedNodes {
         try newestMap(of: paths).map { try ParsedFile(text: $0.rows.text, name: "the map") }
     }
 
-    /// Nil if no ledger in the directory can be read.
+    /// The name of the node that owns the directory. Nil if none of its ledgers can be read.
     static func nodeName(of path: String) -> String? {
         let replicas = ["\(path)/\(ReplicaPaths.mapFolder)"] + ((try? ReplicaPaths.all(in: path)) ?? [])
         return replicas.lazy.compactMap { try? StoredReplica(directory: $0).owner.nodeName }.first

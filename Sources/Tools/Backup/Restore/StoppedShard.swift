@@ -10,7 +10,7 @@ struct StoppedShard {
     private enum Source {
         /// The full replica with the highest chosen index, and the rest of its group.
         case intact(ReplicaRestoreSource, others: [StoredReplica])
-        /// The damaged replicas that reach further than any intact one, plus the best intact one.
+        /// The damaged replicas whose logs end later than any intact replica's, plus the best intact replica.
         case salvage([ReplicaSalvage])
     }
 
@@ -30,7 +30,7 @@ struct StoppedShard {
         var best: ReplicaRestoreSource?
         for replica in members.filter(\.holdsShardData).sorted(by: { $0.chosenUpTo > $1.chosenUpTo }) where best == nil {
             do throws(StorageError) { best = try ReplicaRestoreSource(of: replica) } catch {
-                // A bad page can cause any kind of error. The salvage itself refuses a newer release, and a file that it may not open.
+                // A salvage treats any error but `.busy` as damage, since a bad page can cause any. It rejects unusable files itself.
                 guard error.isAboutContents || salvages && error.kind != .busy else { throw error }
                 damaged.append((replica.directory, error))
             }

@@ -53,7 +53,7 @@ package struct BackupCut: Hashable, Sendable {
         }
     }
 
-    /// The lowest cut that keeps all entries up to `anchors`, and every transaction that those shards had prepared by then.
+    /// The lowest cut that keeps all entries up to `anchors`, and every transaction that a shard had prepared by its slot in `anchors`.
     static func slotsNeeded(by anchors: [String: UInt64], moves: [MoveStep], _ forEachCommit: Commits) rethrows -> [String: UInt64] {
         var slots = anchors
         var former: [String: UInt64] = [:]

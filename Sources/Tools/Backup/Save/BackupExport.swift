@@ -19,7 +19,7 @@ package struct BackupExport {
         self.includesLibraries = includesLibraries
     }
 
-    /// Both paths may be `-`.
+    /// Exports the keys as of `point`. The backup's path and `out` may each be `-`, for standard input or output.
     package func run(from backup: [String], at point: RestorePoint, requiring requiredKeys: KeyFilter?, to out: String) throws {
         var loss: ExitFailure?
         func export(to path: String) throws {

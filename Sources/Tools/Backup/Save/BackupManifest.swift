@@ -21,14 +21,14 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         package var bytes: UInt64
         /// `Checksum` of the file, 16 hexadecimal digits.
         package var hash: String
-        /// Nil before release 0.6.0.
+        /// The table's fingerprint, for checking its rows after the file has changed. Nil before release 0.6.0.
         var seal: TableFingerprint?
 
         /// Whether the file at `path` is known to be identical to the one that the backup checked. Reads the whole file.
         package func isUnchanged(_ path: String) throws(ExitFailure) -> Bool {
-            // Releases that wrote no seal did not check the rows.
+            // Without a `seal`, the backup comes from a release that did not verify the rows.
             guard seal != nil else { return false }
-            return hexadecimal(try BackupManifest.measure(path).hash) == hash
+            return hexadecimal(try BackupManifest.sizeAndChecksum(path).hash) == hash
         }
     }
 
@@ -58,8 +58,10 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     }
 
     /// Reads a table's whole file, and throws unless it has the rows that were backed up.
-    static func check(_ path: String, bytes: UInt64?, hash: String?, _ seal: TableFingerprint?, listedIn list: String) throws(ExitFailure) {
-        let found = try measure(path)
+    static func requireUnchangedTable(_ path: String, bytes: UInt64?, hash: String?, _ seal: TableFingerprint?, listedIn list: String)
+        throws(ExitFailure)
+    {
+        let found = try sizeAndChecksum(path)
         if found.byteCount == bytes, found.hash == hash.flatMap({ UInt64($0, radix: 16) }) { return }
         if let seal, seal.isOlderThanFile(path), try failing({ try seal.matchesRowsInFile(path) }) { return }
         throw .inputOutput(
@@ -68,14 +70,14 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     }
 
     /// The size and the hash of a shard's file. Reads the whole file, in chunks.
-    static func measure(_ path: String) throws(ExitFailure) -> (byteCount: UInt64, hash: UInt64) {
+    static func sizeAndChecksum(_ path: String) throws(ExitFailure) -> (byteCount: UInt64, hash: UInt64) {
         guard access(path, R_OK) == 0 else { throw OutputFile.failure("open", path) }
         return try failing { try BackupTable(path: path, environment: .onRealFileSystem()).measure() }
     }
 
-    /// Measures the file `NAME.sqlite` of `directory`.
+    /// Builds the manifest entry of the file `NAME.sqlite` in `directory`. Reads the whole file to hash it.
     package static func shard(_ name: String, keys: String, slot: Slot, cut: Slot?, in directory: String) throws(ExitFailure) -> Shard {
-        let (byteCount, hash): (UInt64, UInt64) = try measure("\(directory)/\(name).sqlite")
+        let (byteCount, hash): (UInt64, UInt64) = try sizeAndChecksum("\(directory)/\(name).sqlite")
         return Shard(
             name: name, keys: keys, file: "\(name).sqlite", slot: slot.rawValue, cut: cut?.rawValue, bytes: byteCount,
             hash: hexadecimal(hash),
@@ -89,14 +91,14 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         if let users, users.version > 0 { try users.write(in: directory) }
         var hashes: [String: String] = [:]
         for file in [SavedClusterFile.name, SavedUsers.name] where FileManager.default.fileExists(atPath: "\(directory)/\(file)") {
-            hashes[file] = hexadecimal(try Self.measure("\(directory)/\(file)").hash)
+            hashes[file] = hexadecimal(try Self.sizeAndChecksum("\(directory)/\(file)").hash)
         }
         manifest.hashes = hashes
         try OutputFile.write(CheckedJSON.adding(to: JSONText.of(manifest)) + "\n", to: "\(directory)/\(Self.name)")
     }
 
     func checkHash(of file: String, in directory: String) throws(ExitFailure) {
-        guard let hash = hashes?[file], hash != hexadecimal(try Self.measure("\(directory)/\(file)").hash) else { return }
+        guard let hash = hashes?[file], hash != hexadecimal(try Self.sizeAndChecksum("\(directory)/\(file)").hash) else { return }
         throw .inputOutput(
             "\(directory)/\(file) is not the file that was backed up: if you have changed it, take its hash and the checksum out of \(Self.name)"
         )

@@ -4,7 +4,7 @@ package import DecreeStatus
 
 /// The cluster that a backup is taken from: real nodes, or simulated ones. A node is identified by its client address.
 package protocol BackupSource {
-    /// The time of a monotonic clock.
+    /// The current time of a monotonic clock.
     var milliseconds: Int64 { get }
     /// The wall clock's time, since 1970.
     var wallMilliseconds: UInt64 { get }
@@ -16,7 +16,7 @@ package protocol BackupSource {
     /// for each reply. During a long wait, `meanwhile` is called about once a second. Both closures may call `ask` too.
     func ask(_ node: String, _ requests: RequestPipeline, seconds: Int, meanwhile: () throws -> Void, take: (Reply) throws -> Void) throws
         -> QueryError?
-    /// Starts long-running local work of the backup.
+    /// Starts long-running work on the backup's files in the background.
     func start(_ work: @escaping @Sendable () throws -> Void) -> BackupWork
     /// Waits a moment before another attempt.
     func pause() throws

@@ -16,7 +16,7 @@ package struct BackupVerification {
     /// Returns whether the backup is intact. `kind` is the classification of `root`.
     package static func run(_ kind: DataPath, at root: String, shownAs name: String) throws(ExitFailure) -> Bool {
         var verification = BackupVerification(root, shownAs: name)
-        let subject = try failing { try verification.check(kind) }
+        let subject = try failing { try verification.checkBackup(kind) }
         let count = verification.problemCount
         printNow("\(subject): \(count == 0 ? "sound" : counted(count, "problem"))")
         return count == 0
@@ -33,7 +33,7 @@ package struct BackupVerification {
     }
 
     /// Checks the backup, and returns a description of it for the summary line.
-    private mutating func check(_ kind: DataPath) throws -> String {
+    private mutating func checkBackup(_ kind: DataPath) throws -> String {
         if let part = kind.warning { fail("INCOMPLETE", part) }
         switch kind {
         case .file(let path, _), .tableWithoutLog(let path): return checkFile(path)
@@ -43,7 +43,7 @@ package struct BackupVerification {
     }
 
     private mutating func checkFile(_ path: String) -> String {
-        check(path) {
+        checkAndReport(path) {
             try Self.checkRows(path)
             _ = try SavedUsers(backup: path)
         }
@@ -57,12 +57,12 @@ package struct BackupVerification {
         }
         for shard in manifest.shards {
             let path = "\(directory)/\(shard.file)"
-            check(path) {
+            checkAndReport(path) {
                 try RestorePlan.check(path, shard)
                 try Self.checkRows(path)
             }
         }
-        if manifest.usersVersion ?? 0 > 0 { check("\(directory)/\(SavedUsers.name)") { _ = try SavedUsers(backup: directory) } }
+        if manifest.usersVersion ?? 0 > 0 { checkAndReport("\(directory)/\(SavedUsers.name)") { _ = try SavedUsers(backup: directory) } }
         checkClusterFile(in: directory, of: manifest)
         if let warning = manifest.warning { say("note", warning) }
         return "a backup of cluster \(manifest.cluster), taken at \(manifest.takenAt)"
@@ -81,7 +81,7 @@ package struct BackupVerification {
         return "a followed backup that reaches \(until.map(TimeText.of) ?? "no instant")"
     }
 
-    /// Checks one generation, and returns the last instant that it reaches.
+    /// Checks one generation, and returns the latest time that it can restore. Nil if it is unusable.
     private mutating func checkGeneration(_ listed: FollowManifest, in directory: String) throws -> UInt64? {
         for path in try RoundFiles(in: directory, environment.fileSystem).damagedPaths() {
             fail("DAMAGED", "\(path) has a damaged line")
@@ -98,7 +98,7 @@ package struct BackupVerification {
         let formerCount = problemCount
         for shard in held.shards where shard.slot > 0 {
             let path = FollowManifest.tablePath(of: shard.name, in: directory)
-            check(path) {
+            checkAndReport(path) {
                 try BackupGeneration(held, in: directory).checkSnapshot(of: shard)
                 try Self.checkRows(path)
             }
@@ -115,7 +115,7 @@ package struct BackupVerification {
     }
 
     private mutating func checkUsers(_ name: String, in directory: String) {
-        check("\(directory)/\(name)") { _ = try SavedUsers(in: directory, named: name) }
+        checkAndReport("\(directory)/\(name)") { _ = try SavedUsers(in: directory, named: name) }
     }
 
     private mutating func checkClusterFile(in directory: String, of manifest: BackupManifest? = nil) {
@@ -123,7 +123,7 @@ package struct BackupVerification {
         guard Self.isFile(path) || manifest?.hashes?[SavedClusterFile.name] != nil else {
             return say("note", "\(path) is not there: a restore needs --config")
         }
-        check(path) {
+        checkAndReport(path) {
             _ = try ParsedFile(path: path)
             try manifest?.checkHash(of: SavedClusterFile.name, in: directory)
         }
@@ -134,7 +134,7 @@ package struct BackupVerification {
         throw .inputOutput(problem.message)
     }
 
-    private mutating func check(_ path: String, _ body: () throws -> Void) {
+    private mutating func checkAndReport(_ path: String, _ body: () throws -> Void) {
         guard access(path, R_OK) == 0 else {
             return fail(errno == ENOENT ? "INCOMPLETE" : "UNCHECKED", OutputFile.failure("read", path).description)
         }

@@ -49,7 +49,7 @@ package struct ClusterBackup {
         let deadline = Deadline(Self.electionSeconds)
         while true {
             let status = try source.status()
-            let leaderless = incomplete(status)
+            let leaderless = incompleteShards(status)
             if !needsLeaders || leaderless.isEmpty { return status }
             guard deadline.pause(milliseconds: 100) else {
                 throw ExitFailure.unavailable(
@@ -59,15 +59,15 @@ package struct ClusterBackup {
         }
     }
 
-    /// The shards that may lack writes. With `needsLeaders`, any log that was fetched came from a leader. Without it, the backup uses
-    /// whichever nodes answer.
-    private func incomplete(_ status: ClusterStatus) -> [String] {
+    /// The leaderless shards, whose copies may lack writes. Empty if the backup fetches logs with `needsLeaders`, since a leader then
+    /// confirms each log's end.
+    private func incompleteShards(_ status: ClusterStatus) -> [String] {
         status.shardNames.filter { status.leader(of: $0) == nil && !(needsLeaders && status.backupNeedsLogs) }
     }
 
     private func finish(_ status: ClusterStatus, began: UInt64) {
         let out = BackupOutput.name(of: out)
-        let incomplete = incomplete(status)
+        let incomplete = incompleteShards(status)
         guard incomplete.isEmpty else {
             return printNow(
                 "\(out) is written from \(status.title(access)), and may lack the last acknowledged writes: \(NameList.text(incomplete)) had no leader"
@@ -89,7 +89,7 @@ package struct ClusterBackup {
         case .success(let file): try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
         case .failure(let reason): printNow("the backup gets no cluster file (\(reason)): keep yours for decree restore --config")
         }
-        let incomplete = incomplete(status)
+        let incomplete = incompleteShards(status)
         try BackupManifest(
             cluster: status.cluster, takenAt: takenAt, version: Version.text, shards: shards,
             incomplete: incomplete.isEmpty ? nil : incomplete

@@ -7,7 +7,7 @@ import Foundation
 
 /// A running cluster as the source of a backup. It keeps its connections open.
 final class ConnectedNodes: BackupSource {
-    /// Large, because a page of a log has at least one entry, however long that is.
+    /// The limit on a reply. It is large, because a log page holds at least one entry, however long that entry is.
     private static let replyBytesMax: Int = 1 << 30
 
     /// How long a node is skipped after a timeout. A hung node would otherwise cost one timeout for each shard.
@@ -15,7 +15,7 @@ final class ConnectedNodes: BackupSource {
 
     /// The address that the operator gave.
     private let endpoint: String
-    /// Its endpoint is the node that returned the last status.
+    /// The credentials, with the endpoint set to the node that returned the last status.
     private var access: NodeAccess
     /// When a request to each node last timed out.
     private var timedOutAt: [String: Int64] = [:]
@@ -25,8 +25,8 @@ final class ConnectedNodes: BackupSource {
 
     /// The nodes in the last status, as fallbacks if the endpoint fails.
     private var others: [String] = []
-    /// The addresses at which the cluster was seen, with its identity there. A restored cluster is followed only from these and the
-    /// endpoint.
+    /// The cluster identity last seen at each address. Only at these addresses and the endpoint may the identity change, as after a
+    /// restore.
     private var confirmed: [String: ClusterIdentity] = [:]
     /// The cluster's identity in the last status. Each new connection must lead to this cluster.
     private var identity: ClusterIdentity?
@@ -42,7 +42,6 @@ final class ConnectedNodes: BackupSource {
 
     init(_ access: NodeAccess) { (self.access, endpoint) = (access, access.endpoint) }
 
-    /// Switches to new credentials.
     func use(_ next: NodeAccess) {
         access = next.at(access.endpoint)
         idle = [:]
@@ -76,9 +75,11 @@ final class ConnectedNodes: BackupSource {
             for node in [endpoint] + others.filter({ $0 != endpoint }) where found == nil && node != access.endpoint {
                 found = (try? gather(from: node)).map { (node, $0) }
             }
-            // The last status may have come from a second cluster, which has since stopped.
+            // Try addresses from earlier statuses too: the last status may have come from a second cluster, which has since stopped.
             for node in confirmed.keys.sorted() where found == nil && node != endpoint && !others.contains(node) {
-                if let former = try? gather(from: node), confirmed[node]?.fits(ClusterIdentity(former)) == true { found = (node, former) }
+                if let former = try? gather(from: node), confirmed[node]?.mayBeSameCluster(as: ClusterIdentity(former)) == true {
+                    found = (node, former)
+                }
             }
             guard let found else { throw error }
             access = access.at(found.node)
@@ -91,7 +92,7 @@ final class ConnectedNodes: BackupSource {
         for node in status.nodes where node.status != nil && node.via == nil { confirmed[node.client] = identity }
         updateClockOffset(of: status, asked: asked)
         others = status.nodes.filter { $0.status != nil }.map(\.client) + status.nodes.filter { $0.status == nil }.map(\.client)
-        // A cluster that was restored from this one may run at the advertised addresses.
+        // Use no fallbacks if the advertised address leads to another node: a cluster restored from this one may be running there.
         if access.routes.entry?.advertised == .otherNode { others = [] }
         return status
     }
@@ -102,7 +103,9 @@ final class ConnectedNodes: BackupSource {
             if $0.isAccessDenied { isRefused = true }
         }
         guard let identity else { return status }
-        guard identity.name == status.cluster, node == endpoint || confirmed[node] != nil || identity.fits(ClusterIdentity(status)) else {
+        guard identity.name == status.cluster,
+            node == endpoint || confirmed[node] != nil || identity.mayBeSameCluster(as: ClusterIdentity(status))
+        else {
             throw .unavailable("\(node) leads to another cluster now, named \(status.cluster)")
         }
         return status
@@ -149,7 +152,7 @@ final class ConnectedNodes: BackupSource {
         }
     }
 
-    /// Returns the node's first refusal. Throws if the connection is no longer usable.
+    /// Sends the requests on `client`, and returns the first error reply, if any. Throws if the connection is no longer usable.
     private func exchange(
         _ requests: inout RequestPipeline, with client: NodeClient, seconds: Int, meanwhile: () throws -> Void, take: (Reply) throws -> Void
     ) throws -> QueryError? {

@@ -37,11 +37,11 @@ package final class ContinuousBackup {
     private static let retryMilliseconds: Int64 = 600_000
     /// How long refusals are tolerated. The operator may change a password in the cluster first, and only then in its file.
     private static let refusalMillisecondsMax: Int64 = 60_000
-    /// How long a reader's hold may delay a deletion. A hung reader must not fill the disk.
+    /// How long a `GenerationReadLock` may delay a deletion, so that a hung reader can't fill the disk.
     private static let readLockMillisecondsMax: UInt64 = 3_600_000
-    /// A shorter log replays quickly, so it is not worth a new generation.
+    /// The log size below which growth starts no new generation, since a short log replays quickly.
     private static let generationLogBytesMin: UInt64 = 64 << 20
-    /// A generation is started over if none of its first this many rounds completes.
+    /// How many rounds a new generation gets to catch up. If none succeeds, the generation starts over.
     private static let firstRoundsMax: Int = 30
 
     package init(out: String, keptSeconds: Int, access readAccess: @escaping () throws -> NodeAccess) throws {
@@ -68,7 +68,7 @@ package final class ContinuousBackup {
             printNow("using \(status.title(access))")
             DataPermissions.restrict(names.filter(FollowManifest.isGeneration), in: out).map(printWarning)
             try resume(status)
-            // Delete them first, since they may be what filled the disk.
+            // Delete old generations before writing anything, since they may be what filled the disk.
             try deleteOldGenerations()
             while true {
                 let next = source.milliseconds + 1_000 + 10 * Int64(current?.manifest.shards.count ?? 0)
@@ -189,7 +189,7 @@ package final class ContinuousBackup {
         }
     }
 
-    /// The previous generation keeps running until the new one has started, so that there is no gap between them.
+    /// Starts a new generation. The previous one keeps fetching logs meanwhile, so that there is no gap between them.
     private func beginGeneration() throws {
         try deleteOldGenerations()
         let status = try source.status()
@@ -250,8 +250,7 @@ package final class ContinuousBackup {
         return follower
     }
 
-    /// Deletes expired and unfinished generations. A generation holds the newest state until one that continues it starts, and expires
-    /// `--keep` after that.
+    /// Deletes unfinished and expired generations. A generation expires `--keep` after a later one that continues it has taken over.
     private func deleteOldGenerations() throws {
         let all = try FollowManifest.all(in: out, running: current)
         let fileSystem = StorageEnvironment.onRealFileSystem().fileSystem
@@ -263,8 +262,8 @@ package final class ContinuousBackup {
                 let later = all[(index + 1)...].lazy.filter {
                     !self.damaged.contains($0.directory) && $0.manifest.missingSnapshot(in: $0.directory, fileSystem) == nil
                 }
-                // Require an overlap: during a gap the nodes may have restarted from older files, and compacted the entries that would show
-                // it.
+                // Require the two generations to overlap. During a gap, the nodes could have restarted from older files without leaving a
+                // trace in their logs.
                 guard
                     let next = later.first(where: {
                         $0.manifest.continues(own) && ($0.manifest.since <= own.until || damaged.contains(path))

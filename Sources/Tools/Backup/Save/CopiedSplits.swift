@@ -15,13 +15,13 @@ package struct CopiedSplits {
             let given = outgoing.contains { $0.stage > .copying }
             guard let incoming = own.incoming, !incoming.isFirstRange else { return !given }
             guard incoming.stage >= .handedOver else { return !given && outgoing.contains { $0.attempt >= incoming.attempt } }
-            // The source may have been removed, and so may any shard that the keys have passed through since.
+            // If no file shows the keys leaving, their source shard was removed. Then require only that no two files serve them.
             return given || transfers.values.count { $0.serves(incoming.keys.lower) } <= 1
         }
     }
 
-    /// Checks a transfer with a shard that has no file, and returns true for any other. A shard may be added, pass keys on and be removed
-    /// between two copies.
+    /// Whether exactly one file serves the keys of a transfer whose other shard has no file. True for any other transfer. Such a shard may
+    /// have been added, passed keys on and been removed between two copies.
     private func fits(withRemovedShard own: KeyTransfer) -> Bool {
         switch own.link {
         case .first: return true

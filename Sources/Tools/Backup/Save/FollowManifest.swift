@@ -18,14 +18,14 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         package var slot: UInt64 = 0
         var bytes: UInt64?
         var hash: String?
-        /// Nil before release 0.6.0.
+        /// The table's fingerprint, for checking its rows after the file has changed. Nil before release 0.6.0.
         var seal: TableFingerprint?
         /// The last valid slot of the log.
         package var end: UInt64 = 0
     }
 
     package static let name: String = "follow.json"
-    /// The name of a generation while it is being deleted.
+    /// The name that a generation's directory has while it is being deleted.
     static let deletingFolderName: String = "deleted.part"
 
     package var cluster: String
@@ -34,9 +34,9 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     package var since: UInt64 = 0
     package var until: UInt64 = 0
     package var shards: [Shard] = []
-    /// The removed shards from which the backup lacks nothing.
+    /// The removed shards whose writes the backup has in full.
     var removed: [String] = []
-    /// The number of the round. Nil in a generation of release 0.3.0: its logs are SQLite files, and each round replaces `follow.json`.
+    /// The round's number. Nil in a generation of release 0.3.0, whose logs are SQLite files, and whose rounds each replace `follow.json`.
     var round: UInt64?
     /// The text of `cluster.yaml`. In a copy of the directory that file may be older, and lack a split or a merge.
     var clusterFile: String?
@@ -106,8 +106,8 @@ package struct FollowManifest: Codable, Hashable, Sendable {
             && kept.allSatisfy { old in shards.contains { $0.name == old.name && $0.genesis == old.genesis && $0.end >= old.end } }
     }
 
-    /// The finished generations in a follower's directory, oldest first. It avoids listing the directory of `running`, which would mistake
-    /// that for the start of a copy.
+    /// The finished generations in a follower's directory, oldest first. The manifest of `running` is taken from memory, since that
+    /// follower would mistake a listing of its directory for the start of a copy.
     package static func all(in directory: String, running: LogFollower? = nil) throws(ExitFailure) -> [(
         directory: String, manifest: FollowManifest
     )] {

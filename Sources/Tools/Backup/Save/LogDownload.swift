@@ -10,7 +10,7 @@ import DecreeStorage
 /// download.
 final class LogDownload {
     private static let answerSeconds: Int = 10
-    /// Longer than an election.
+    /// How long to keep retrying the nodes. It is longer than an election takes.
     private static let retryMilliseconds: Int64 = 15_000
 
     let shard: String
@@ -48,7 +48,7 @@ final class LogDownload {
         return nil
     }
 
-    /// Fetches what one node has now. If no node answers, a later call catches up.
+    /// Fetches the new entries from the first node that answers. If none does, a later call catches up.
     func keepUp() throws {
         for _ in nodes.indices {
             if try fetchAvailable(from: nodes[0]) { return }
@@ -60,7 +60,7 @@ final class LogDownload {
     func fetchFromAll() throws { for node in nodes { _ = try fetchAvailable(from: node) } }
 
     /// Returns a slot at or above every slot chosen before the call. Nil if no leader answers.
-    func end(askingFirst leader: String?, retries: Bool) throws -> Slot? {
+    func endSlot(askingFirst leader: String?, retries: Bool) throws -> Slot? {
         var end: Slot?
         _ = try retrying(nodes.filter { $0 == leader } + nodes.filter { $0 != leader }, for: retries ? Self.retryMilliseconds : 0) { node in
             if case .integer(let slot)? = try ask(node, ["END", shard]), slot >= 0 { end = Slot(UInt64(slot)) }

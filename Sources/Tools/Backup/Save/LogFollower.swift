@@ -25,7 +25,7 @@ package final class LogFollower {
     /// The manifest as of the last round. It is on disk once `since` is set.
     package private(set) var manifest: FollowManifest
     package private(set) var status: ClusterStatus
-    /// Adds to a round's manifest what is not in any shard's log. Returns a reason if it can't yet.
+    /// Adds to a round's manifest what no shard's log holds: the cluster file and the users. Returns why it can't yet, or nil.
     var complete: (inout FollowManifest, ClusterStatus) throws -> String? = { _, _ in nil }
     /// The manifest on disk.
     package private(set) var written: FollowManifest?
@@ -63,7 +63,7 @@ package final class LogFollower {
     /// The size of the logs that still grow.
     var logByteCount: UInt64 { logs.values.reduce(0) { $0 + ((try? $1.log.segmentByteCount()) ?? 0) } }
 
-    /// Call this before the first round of a new generation. It calls `meanwhile` about once a second.
+    /// Downloads each shard's snapshot. Call this before a new generation's first round. It calls `meanwhile` about once a second.
     package func copySnapshots(askingFirst endpoint: String, meanwhile: () throws -> Void) throws {
         guard let cluster = try describe(status, []) else { throw ExitFailure.unavailable("no node gives the cluster file") }
         manifest.removed = cluster.removedShards.map(\.name)
@@ -104,7 +104,7 @@ package final class LogFollower {
         follow(FollowManifest.Shard(name: name), at: nil)
     }
 
-    /// Whether the shard has not started yet. It has acknowledged nothing, so it holds no other shard back.
+    /// Whether the shard has not started yet. Such a shard has acknowledged nothing, so a round need not wait for it.
     private func isWaitingToBegin(_ shard: FollowManifest.Shard) -> Bool {
         shard.genesis == nil && shard.end == 0 && status.hasNotBegun(shard.name)
     }
@@ -173,7 +173,7 @@ package final class LogFollower {
                 continue
             }
             manifest.shards[index].genesis = genesis
-            try count(log, at: index)
+            try recordLogEnd(log, at: index)
         }
         let blocker = try complete(&manifest, status)
         if progress == .current {
@@ -218,7 +218,7 @@ package final class LogFollower {
     }
 
     /// Adds the entries fetched since the last round to the manifest.
-    private func count(_ log: BackupLog, at index: Int) throws(StorageError) {
+    private func recordLogEnd(_ log: BackupLog, at index: Int) throws(StorageError) {
         let first = Slot(manifest.shards[index].end).next
         if first <= log.lastSlot, log.lastStamp.rawValue > source.wallMilliseconds + EntryWriteTimes.clockSkewMillisecondsMax {
             try log.addStampCorrection(
@@ -230,7 +230,7 @@ package final class LogFollower {
 
     private func fetch(_ download: LogDownload) throws -> Progress {
         download.use(status.hosts(of: download.shard))
-        let end = try download.end(askingFirst: status.hosts(of: download.shard).first, retries: false)
+        let end = try download.endSlot(askingFirst: status.hosts(of: download.shard).first, retries: false)
         try download.keepUp()
         if download.log.lastSlot < end ?? Slot(.max) { try download.fetchFromAll() }
         guard let end else { return .waiting("\(download.shard) has no leader") }
@@ -249,7 +249,7 @@ package final class LogFollower {
                 let table = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), environment: environment)
                 let steps = try MoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.keyTransfers())
                 isEmptied = isEmptied || steps.hasMerged
-                if isEmptied { try count(log, at: index) }
+                if isEmptied { try recordLogEnd(log, at: index) }
             }
             guard isEmptied else { return shard.name }
             manifest.removed.append(shard.name)

@@ -29,7 +29,7 @@ package final class LogTails {
                 problems[shard] = "the source has no log of it"
                 continue
             }
-            do { try begin(after: stretch) } catch let error as ExitFailure where error.isUnavailable { end(shard, "\(error)") }
+            do { try begin(after: stretch) } catch let error as ExitFailure where error.isUnavailable { dropTail(shard, "\(error)") }
         }
     }
 
@@ -49,11 +49,13 @@ package final class LogTails {
                 isSame = download.hasCompacted(through: last) && stretch.genesis != nil
             }
         }
-        guard isSame else { return end(shard, "the cluster's log does not continue the source's, or can't be read (\(download.problems))") }
+        guard isSame else {
+            return dropTail(shard, "the cluster's log does not continue the source's, or can't be read (\(download.problems))")
+        }
         try catchUp(shard)
     }
 
-    private func end(_ shard: String, _ problem: String) {
+    private func dropTail(_ shard: String, _ problem: String) {
         downloads[shard] = nil
         problems[shard] = problem
     }
@@ -61,18 +63,18 @@ package final class LogTails {
     /// Fetches all entries that were chosen before the call. Drops the shard's tail if the nodes have compacted some of them.
     package func catchUp(_ shard: String) throws {
         guard let download = downloads[shard] else { return }
-        guard let last = try download.end(askingFirst: nil, retries: true) else {
+        guard let last = try download.endSlot(askingFirst: nil, retries: true) else {
             throw ExitFailure.unavailable("no leader of \(shard) says where its log ends (\(download.problems))")
         }
         if download.log.lastSlot < last { try download.keepUp() }
         if download.log.lastSlot < last { try download.fetchFromAll() }
         guard download.log.lastSlot >= last || !download.isCompacted else {
-            return end(shard, "the nodes have dropped the entries after slot \(download.log.lastSlot)")
+            return dropTail(shard, "the nodes have dropped the entries after slot \(download.log.lastSlot)")
         }
         try download.fetch(through: last)
     }
 
-    /// Makes the nodes retain their logs. Call it often during long work: it acts only about once a second.
+    /// Fetches new entries, which makes the nodes retain their logs. Call it often during long work: it acts at most once a second.
     package func keepUp() throws {
         guard source.milliseconds >= keptUpAt + Self.keepUpMilliseconds else { return }
         for download in downloads.values { try download.keepUp() }

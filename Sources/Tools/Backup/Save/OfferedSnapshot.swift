@@ -9,11 +9,11 @@ import DecreeStorage
 ///
 /// If the node fails, the error is `unavailable`, and another node can be tried.
 struct OfferedSnapshot {
-    /// Making a snapshot of a large table takes a while.
+    /// The timeout for creating the snapshot. It is long, since a large table takes a while.
     private static let makingSeconds: Int = 600
     private static let readingSeconds: Int = 30
-    /// A replica answers further reads with `BUSY` (`SnapshotExchange.pendingBackupReadsMax`). This many chunks total 8 MiB, far below the
-    /// node's limit on unread replies.
+    /// The most chunk reads in flight. Beyond that a replica answers `BUSY` (`SnapshotExchange.pendingBackupReadsMax`). They total 8 MiB,
+    /// far below the node's limit on unread replies.
     private static let chunksInFlightMax: Int = 32
 
     let slot: Slot
@@ -63,7 +63,7 @@ struct OfferedSnapshot {
         }
     }
 
-    /// Asks the node to check its own files.
+    /// Tells the node that its snapshot is damaged, so that it checks its own files.
     func reportDamage(meanwhile: () throws -> Void) throws {
         _ = try source.ask(node, ["SNAPSHOT", "CHECK", shard, String(slot.rawValue)], seconds: Self.readingSeconds, meanwhile: meanwhile)
     }

@@ -46,8 +46,8 @@ package struct RollForward {
         return all
     }
 
-    /// Moves the ends forward as far as needed for the command's own shards to keep everything before it. Going by their clocks, other
-    /// shards may end too early.
+    /// Moves the shards' ends later, so that the cut keeps everything before the command in the shards that have a part of it. The other
+    /// shards' ends come from timestamps, and may be too early for that.
     static func extending(_ shards: [Shard], toKeep boundary: CommandBoundary, moves: [MoveStep]) throws -> [Shard] {
         let remembered = try rememberedCommits(of: shards)
         let needed: [String: UInt64] = try BackupCut.slotsNeeded(by: boundary.anchors.mapValues(\.rawValue), moves: moves) { body in
@@ -82,7 +82,7 @@ package struct RollForward {
         return added
     }
 
-    /// An entry that its session discards counts too, since a `commit` is only sent once all participants have prepared.
+    /// Calls `body` for each commit. A `commit` entry counts even if its session discards it: it is only sent once all have prepared.
     private static func forEachCommit(of shards: [Shard], _ remembered: [LoggedCommit], _ body: (LoggedCommit) -> Void) throws {
         remembered.forEach(body)
         for shard in shards {

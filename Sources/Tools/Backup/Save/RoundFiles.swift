@@ -31,7 +31,7 @@ struct RoundFiles {
 
     private let directory: String
     private let fileSystem: any StorageFileSystem
-    /// The file that this value started. Files of an earlier process are not continued, since they may end in half a line.
+    /// The file being appended to. A file of an earlier process is never continued, since it may end in half a line.
     private var current: OpenFile?
 
     private static let roundsPerFileMax: UInt64 = 600
@@ -78,7 +78,7 @@ struct RoundFiles {
         return names.compactMap { UInt64($0.dropFirst("rounds.".count).dropLast(".jsonl".count)) }.sorted()
     }
 
-    /// A truncated last line does not count as damage.
+    /// Parses the file that starts at round `first`, up to any damage. A truncated last line does not count as damage.
     private func read(_ first: UInt64) throws(StorageError) -> (rounds: [FollowManifest], isDamaged: Bool) {
         let bytes = try fileSystem.read(path(first), at: 0, count: Int(try fileSystem.byteCount(of: path(first)) ?? 0))
         let decoder = JSONDecoder()

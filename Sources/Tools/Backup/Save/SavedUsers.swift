@@ -14,7 +14,7 @@ package struct SavedUsers {
 
     package static let name: String = "users.json"
 
-    /// 0 if no user has ever been changed.
+    /// The version of the changes. 0 if no user has ever been changed.
     var version: Int { changes.version }
     package var names: [String] { changes.changedUserNames }
 
@@ -38,7 +38,7 @@ package struct SavedUsers {
         try self.init(in: directory, named: Self.name(ofVersion: Self.newestVersion(inGeneration: directory) ?? 0))
     }
 
-    /// A generation has one file per version, because rclone deletes its copy of a file that is replaced during the upload.
+    /// The users' file name in a generation. Each version has its own, because rclone deletes its copy of a file replaced mid-upload.
     package static func name(ofVersion version: Int) -> String { "users.\(version).json" }
 
     static func newestVersion(inGeneration directory: String) -> Int? {
@@ -64,8 +64,8 @@ package struct SavedUsers {
         }
     }
 
-    /// The newest users of stopped nodes, from their copies and their replicas of the map: a copy may be a second behind. Nil if there is
-    /// neither.
+    /// Reads the newest users from stopped nodes: from their `users.json`, which may be a second behind, and from their replicas of the
+    /// map. Nil if no node has a map folder.
     package init?(nodes directories: [String], report: (String) -> Void) throws {
         let folders = directories.map { "\($0)/\(ClusterDescription.mapName)" }
         guard folders.contains(where: { FileLookup.mayExist($0) }) else { return nil }

@@ -20,7 +20,7 @@ package final class ShardCopies {
         package var slot: Slot { added.last?.slot ?? cut }
     }
 
-    /// A node keeps its log for 30 s after a request, and only up to `log-bytes`.
+    /// How often to fetch the logs during the copy. A node retains its log for only 30 s after a request, and only up to `log-bytes`.
     private static let keepUpMilliseconds: Int64 = 1_000
 
     private let source: any BackupSource
@@ -49,13 +49,13 @@ package final class ShardCopies {
     package func take(needsLeaders: Bool = true) throws -> [Copy] {
         defer { delete(["-log", "-wal", "-shm", "-journal"]) }
         do {
-            // Skip this without `needsLeaders`: a move to a lost shard never ends. The files still show whether they are consistent.
+            // Without `needsLeaders`, ignore key moves: a move to a lost shard never ends. The files are still checked for consistency.
             let moved = needsLeaders ? try status.endedKeyMoves() : nil
             var copies = try copySnapshots()
             let ends = try fetchLogs(needsLeaders: needsLeaders)
             // Get the status before the slow roll-forward, since a later change can't be in the files.
             let last = try source.status()
-            try check(last, movedBefore: moved)
+            try requireNoKeyMoves(last, movedBefore: moved)
             try rollForward(&copies, ends, needsWhole: needsLeaders)
             // Only leaders report splits, and a shard may have no leader right now. So the files are checked too.
             var transfers: [ShardID: KeyTransfers] = [:]
@@ -76,7 +76,7 @@ package final class ShardCopies {
 
     // MARK: Snapshots
 
-    /// Each shard's file is checked while the next one is made and copied. At most two checks run concurrently.
+    /// Downloads all snapshots. Each file is verified while the next one is downloaded, so at most two checks run concurrently.
     private func copySnapshots() throws -> [Copy] {
         var copies: [Copy] = []
         var finishPrevious: () throws -> Void = {}
@@ -116,7 +116,7 @@ package final class ShardCopies {
         let ends: [Slot?] = try downloads.map { download in
             try keepUp()
             let leader = status.leader(of: download.shard)
-            let end = try download.end(askingFirst: status.nodes.first { $0.name == leader }?.client, retries: needsLeaders)
+            let end = try download.endSlot(askingFirst: status.nodes.first { $0.name == leader }?.client, retries: needsLeaders)
             guard end == nil, needsLeaders else { return end }
             throw ExitFailure.unavailable(
                 "no leader of \(download.shard) says where its log ends (\(download.problems)): start more than half of its nodes, "
@@ -137,7 +137,7 @@ package final class ShardCopies {
 
     // MARK: Finishing
 
-    private func check(_ last: ClusterStatus, movedBefore moved: Set<String>?) throws(ExitFailure) {
+    private func requireNoKeyMoves(_ last: ClusterStatus, movedBefore moved: Set<String>?) throws(ExitFailure) {
         // A shard that was added and removed meanwhile shows only in the ranges of the others.
         let hasNewRange: Bool = !Set(last.newestShards.map { [$0.name, $0.keys] }).isSubset(
             of: status.newestShards.map { [$0.name, $0.keys] })
@@ -147,7 +147,7 @@ package final class ShardCopies {
         guard !hasNewRange else { throw ClusterStatus.keysAreMoving }
     }
 
-    /// Throws unless lost keys explain why the files are inconsistent. The files of a cluster that has lost keys always are.
+    /// Throws unless the files are inconsistent only because the cluster has lost keys, which always makes them so.
     private func checkLostKeysExplainMismatch(_ last: ClusterStatus, needsLeaders: Bool) throws(ExitFailure) {
         guard let keys = status.unservedKeys, keys == last.unservedKeys, try status.endedKeyMoves() == last.endedKeyMoves() else {
             throw ClusterStatus.keysAreMoving

@@ -25,7 +25,7 @@ final class SnapshotDownload {
         fileprivate let check: BackupWork
     }
 
-    /// `began` is called before each copy.
+    /// `began` is called with each snapshot that a node offers, before it is downloaded.
     init(
         _ shard: String, of status: ClusterStatus, askingFirst endpoint: String, to path: String, _ source: any BackupSource,
         _ environment: StorageEnvironment, began: @escaping (OfferedSnapshot) -> Void

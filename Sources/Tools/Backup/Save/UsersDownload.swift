@@ -11,14 +11,14 @@ import Foundation
 /// Fetches the users from the map's group in the same way as a shard: a snapshot, and then its log. So it needs no majority, and no extra
 /// permissions.
 struct UsersDownload {
-    /// Nil while no map has been read.
+    /// The users fetched so far. Nil until the map has been read once.
     private(set) var users: SavedUsers?
     private var slot: Slot = .none
     private let source: any BackupSource
     private let scratchPath: String
 
     private static let map: String = ClusterDescription.mapName
-    /// A replica's table may be a moment behind its status.
+    /// How often to try for a recent snapshot, since a replica's table may briefly lag behind its status.
     private static let attemptsMax: Int = 5
 
     init(_ source: any BackupSource, scratchPath: String) {

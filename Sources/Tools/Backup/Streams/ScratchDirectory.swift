@@ -68,7 +68,7 @@ package enum ScratchDirectory {
         }
     }
 
-    /// SIGHUP is not watched, so that `nohup` still works.
+    /// Deletes the directories and exits on SIGINT or SIGTERM. SIGHUP is not watched, so that `nohup` still works.
     private static func watchSignals() -> WatchedSignals {
         WatchedSignals([SIGINT, SIGTERM]) { number in
             paths.withLock { (all) -> Void in
@@ -78,7 +78,7 @@ package enum ScratchDirectory {
         }
     }
 
-    /// Renames the directory first, so that a command that is still running can't add files.
+    /// Deletes a directory. It is renamed first, so that a command that is still running can't add files.
     package static func delete(_ path: String) {
         try? FileManager.default.removeItem(atPath: rename(path, path + ".old") == 0 ? path + ".old" : path)
     }

@@ -75,7 +75,7 @@ package struct StandardStream {
         guard fsync(descriptor) == 0 || errno == EINVAL else { throw OutputFile.failure("sync", "the stream") }
     }
 
-    /// Called after a failed read. Another process that shares the descriptor may have made it non-blocking.
+    /// Handles a failed read: waits for input after `EAGAIN` or `EINTR`. Another process may have made the descriptor non-blocking.
     private func waitForInput() throws(ExitFailure) {
         guard errno == EAGAIN || errno == EINTR else { throw OutputFile.failure("read", "the stream") }
         var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)

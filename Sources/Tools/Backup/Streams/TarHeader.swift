@@ -27,7 +27,7 @@ package struct TarHeader: Hashable, Sendable {
 
     package var name: String
     package var byteCount: UInt64
-    /// Nil for a link, a device and the like.
+    /// The member's type. Nil for an unsupported one, such as a link or a device.
     package let kind: Kind?
 
     /// `name` must have at most 100 bytes.
@@ -47,7 +47,7 @@ package struct TarHeader: Hashable, Sendable {
         kind = block[Self.kindIndex] == 0 ? .file : Kind(rawValue: Unicode.Scalar(block[Self.kindIndex]))
     }
 
-    /// The zeros that fill the last block of the contents.
+    /// The number of zero bytes that pad the member's contents to a whole block.
     var paddingBytes: Int { Int((0 &- byteCount) % UInt64(Self.blockBytes)) }
 
     package func fileBlock(mode: UInt64, modifiedAt seconds: UInt64) -> [UInt8] {

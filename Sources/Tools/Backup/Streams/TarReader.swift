@@ -22,7 +22,7 @@ package struct TarReader {
     package static func unpack(_ stream: StandardStream, into directory: String, salvages: Bool = false) throws(ExitFailure) -> String {
         var reader = TarReader(stream: stream, directory: directory)
         do throws(ExitFailure) {
-            while let header = try reader.nextHeader() { try reader.take(header) }
+            while let header = try reader.nextHeader() { try reader.extractMember(header) }
             try reader.readEnd()
         } catch {
             guard salvages, reader.isTruncated else { throw error }
@@ -51,7 +51,7 @@ package struct TarReader {
 
     private static func compressor(of start: [UInt8]) -> String? { compressors.first { start.starts(with: $0.magic) }?.name }
 
-    /// Nil at the first of the two empty blocks that end an archive.
+    /// Reads the next member's header. Nil at the first of the two empty blocks that end an archive.
     private mutating func nextHeader() throws(ExitFailure) -> TarHeader? {
         guard offset > 0 else { return try firstHeader() }
         let block = try read(TarHeader.blockBytes, in: "a header")
@@ -75,7 +75,7 @@ package struct TarReader {
         throw .inputOutput("the stream is not a tar archive: pipe in what decree backup --out - has written")
     }
 
-    private mutating func take(_ listed: TarHeader) throws(ExitFailure) {
+    private mutating func extractMember(_ listed: TarHeader) throws(ExitFailure) {
         var header = listed
         switch header.kind {
         case .file?, .directory?:
@@ -149,7 +149,7 @@ package struct TarReader {
         return "\(path)/\(last)"
     }
 
-    /// Reads all padding too, or the writer would fail on a closed pipe.
+    /// Reads the end mark and all padding after it, so that the process that writes the archive does not fail on a closed pipe.
     private mutating func readEnd() throws(ExitFailure) {
         var chunk = try read(TarHeader.blockBytes, in: "its end mark")
         while !chunk.isEmpty {

@@ -13,11 +13,11 @@ package struct ThrottledProgressLine {
         last = (next, .now)
     }
 
-    package static func size(_ byteCount: Int) -> String {
+    package static func sizeText(_ byteCount: Int) -> String {
         byteCount < 100_000 ? "\(byteCount) bytes" : String(format: "%.1f MB", Double(byteCount) / 1e6)
     }
 
-    package static func time(_ duration: Duration) -> String { String(format: "%.1f s", duration / .seconds(1)) }
+    package static func durationText(_ duration: Duration) -> String { String(format: "%.1f s", duration / .seconds(1)) }
 
-    package static func share(_ part: Int, of whole: Int) -> String { "\(100 * part / max(whole, 1)) % of \(size(whole))" }
+    package static func percentText(_ part: Int, of whole: Int) -> String { "\(100 * part / max(whole, 1)) % of \(sizeText(whole))" }
 }

@@ -3,14 +3,14 @@ import CDispatch
 import CoreFoundation
 import Glibc
 
-/// The time zone behind a time, as an offset, UTC, or the abbreviation of this machine's zone.
+/// Parses the time zone that follows a time: an offset, UTC, or the abbreviation of this machine's zone.
 enum ZoneText {
     /// Seconds east of UTC. `zone` is in upper case.
     static func offset(of zone: String, atWallClock seconds: Int) -> Int? {
         guard let match = zone.wholeMatch(of: /([+-])([0-9]{2}):?([0-9]{2})?/) else {
             let local = zone.isEmpty ? nil : localOffset(named: zone, near: seconds)
             guard ["", "Z", "UTC", "GMT"].contains(zone) else { return local }
-            // With TZ=UTC-8, `date` and `date -u` both print UTC, eight hours apart.
+            // Reject UTC if it is also the name of a different local zone: with TZ=UTC-8, `date` and `date -u` both print UTC.
             return local == nil || local == 0 ? 0 : nil
         }
         let minutes = (Int(match.2) ?? 0) * 60 + (Int(match.3 ?? "") ?? 0)

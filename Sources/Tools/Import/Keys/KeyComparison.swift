@@ -7,10 +7,10 @@ import DecreeSharding
 
 /// Determines the actions that would give keys of a running cluster their saved values. It changes nothing.
 package struct KeyComparison {
-    /// The digest is nil for a key that has to be absent.
+    /// A key's wanted state. `digest` is nil if the key has to be absent.
     private typealias Summary = (key: Key, digest: ValueDigest?, expiresAt: Int64?)
 
-    /// Bounds the values that are fetched together.
+    /// The most keys and bytes that are fetched from the cluster in one batch.
     private static let comparedPerBatch = (keys: 250, bytes: 4 << 20)
 
     private let target: ImportTarget
@@ -29,7 +29,7 @@ package struct KeyComparison {
 
     /// Adds a key to compare. Returns false if there is no value, or all of it has expired. Throws if the cluster would refuse it.
     package mutating func add(_ value: SavedValue?) throws -> Bool {
-        guard let value, case let digest = try check(value), !digest.isEmpty else { return false }
+        guard let value, case let digest = try validatedDigest(value), !digest.isEmpty else { return false }
         byteCount += digest.byteCount
         try add((value.key, digest, value.expiresAt))
         return true
@@ -49,7 +49,7 @@ package struct KeyComparison {
         progress.print("has compared \(counted(actions.count, "key"))")
     }
 
-    private func check(_ value: SavedValue) throws -> ValueDigest {
+    private func validatedDigest(_ value: SavedValue) throws -> ValueDigest {
         var digest = ValueDigest()
         do {
             try limits.check(stored: value.key)

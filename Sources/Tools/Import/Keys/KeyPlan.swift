@@ -13,7 +13,7 @@ package struct KeyPlan {
     var actions: [Key: Action] = [:]
     /// The number of the backup's keys that have expired since.
     var expiredCount = 0
-    /// The number of the cluster's keys that the backup neither has nor covers.
+    /// The number of the cluster's keys that the backup lacks, but that are kept because it may be incomplete for their shard.
     var uncoveredCount = 0
 
     package var isEmpty: Bool { actions.values.allSatisfy { $0 == .keep } }

@@ -9,7 +9,7 @@ import DecreeSharding
 ///
 /// A small value takes one transaction. A large one is built under a temporary name in the key's shard, the *draft*, and then renamed.
 package struct KeyWriter {
-    /// Returns those of the given keys that must no longer be written.
+    /// Returns the given keys that another client has changed, and that must therefore be skipped.
     package typealias ChangedKeys = ([Key]) throws -> Set<Key>
 
     /// How long to keep retrying while the cluster fails.
@@ -20,10 +20,10 @@ package struct KeyWriter {
     private static let sizeMax = (elements: 1000, bytes: 256 << 10)
 
     private let target: ImportTarget
-    /// If false, a key that exists stays as it is.
+    /// Whether to overwrite existing keys.
     private let replaces: Bool
     private let toolKeys: ToolKeys
-    /// Nil if keys are written unconditionally.
+    /// Performs the conditional writes. Nil if keys are written unconditionally.
     private let watched: WatchedWrites?
     /// The databases in which the drafts of other runs have been deleted.
     private var cleaned: Set<Database> = []
@@ -102,7 +102,7 @@ package struct KeyWriter {
         var (sentCount, progress) = (0, ThrottledProgressLine())
         func sendPart() throws {
             sentCount += exchange(&byteCount, with: 0)
-            progress.print("has sent \(ThrottledProgressLine.size(sentCount)) of \(KeyPlan.text(of: value.key))")
+            progress.print("has sent \(ThrottledProgressLine.sizeText(sentCount)) of \(KeyPlan.text(of: value.key))")
             try send(
                 Self.transaction(exchange(&requests, with: []) + [Self.request("PEXPIRE", draft, Bytes(word: Self.draftMilliseconds))]))
         }
@@ -126,7 +126,7 @@ package struct KeyWriter {
             try watched?.send([KeyWrite(key: value.key, requests: requests)]) ?? send(Self.transaction(requests)).last?.items ?? []
         }
         let replies = try sendAtomically([counting] + renaming(draft, to: value))
-        // Another client has written the key.
+        // No replies mean that another client has written the key, so discard the draft.
         if watched != nil, replies.isEmpty { return _ = try send([Self.request("DEL", draft)]) }
         try requireWhole(replies.first)
         // Delete the key only now: the count shows that the rename failed because the value expired, not because the draft was lost.
@@ -170,7 +170,7 @@ package struct KeyWriter {
         }
     }
 
-    /// Counts a word as at least 64 bytes, which bounds the number of commands and elements too.
+    /// A request's size for batching. Each word counts as at least 64 bytes, which also bounds the number of commands and elements.
     private static func cost(of request: [Bytes]) -> Int { request.reduce(0) { $0 + max($1.count, 64) } }
     private static func request(_ name: String, _ arguments: Bytes...) -> [Bytes] { [Bytes(word: name)] + arguments }
     static func transaction(_ requests: [[Bytes]]) -> [[Bytes]] { [request("MULTI")] + requests + [request("EXEC")] }

@@ -81,7 +81,7 @@ struct ValueDigest: Equatable {
         elementCount += 1
     }
 
-    /// Leaves out when the consumers were last seen, which a dump does not keep exactly.
+    /// Adds a stream's metadata, except for the times at which consumers were last seen, which a dump does not keep exactly.
     private mutating func add(_ end: WholeStream) {
         var hasher = Hasher()
         hasher.combine([end.last, end.removed])

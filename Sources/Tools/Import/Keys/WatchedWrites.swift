@@ -30,7 +30,7 @@ struct WatchedWrites {
         throw ExitFailure.unavailable("\(KeyPlan.text(of: all[0].key)) keeps changing: stop its writers, and run the command again")
     }
 
-    /// Nil if the transaction was aborted.
+    /// Tries the transaction once, without the keys that have changed. Returns its replies, or nil if `WATCH` aborted it.
     private func attempt(_ writes: inout [KeyWrite]) throws -> [Reply]? {
         guard let first = writes.first?.key else { return [] }
         let database = Database(of: first)

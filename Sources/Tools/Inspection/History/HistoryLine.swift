@@ -20,7 +20,7 @@ struct HistoryLine {
     let slot: Slot
     /// The command's position in its entry. Nil unless the entry has commands from several clients, or from a pipeline.
     var position: Int?
-    /// In milliseconds since 1970.
+    /// When the change happened, in milliseconds since 1970.
     var time: UInt64
     /// The node to which the client was connected.
     var node: String?

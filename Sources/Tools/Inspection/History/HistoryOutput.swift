@@ -3,8 +3,7 @@ import DecreePaxos
 import DecreeRows
 import Foundation
 
-/// Prints a key's changes as they are found. It merges the writes of one transaction, and omits those before and after which the key is
-/// absent.
+/// Prints a key's changes as they are found. It merges the writes of one transaction, and omits those that leave an absent key absent.
 final class HistoryOutput {
     private static let bufferBytes = 32 << 10
 

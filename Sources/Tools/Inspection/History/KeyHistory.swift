@@ -76,7 +76,7 @@ package struct KeyHistory {
                 continue
             }
             try list(replica, table)
-            output.note(gaps: table.gaps)
+            output.note(gaps: table.missingWriteWarnings)
             output.notes += try table.caveats()
         }
         if !tables.contains(where: { $0.table.progress.keyTransfers.serves(key) }) {

@@ -10,7 +10,7 @@ struct KeyValue {
     }
 
     var content = Content.absent
-    /// In milliseconds since 1970.
+    /// When the key expires, in milliseconds since 1970.
     var expiresAt: UInt64?
 
     var isAbsent: Bool { if case .absent = content { true } else { false } }
@@ -53,7 +53,7 @@ struct ValueTracker {
 
     private let key: Key
     private var collectionID: UInt64?
-    /// Keyed by subkey.
+    /// The collection's element values as of the last read, by subkey.
     private var elements: [Bytes: Bytes] = [:]
 
     init(_ key: Key) { self.key = key }

@@ -30,7 +30,7 @@ struct ListedChanges {
     mutating func list(_ log: BackupLog, through end: Slot, _ nodeNames: [NodeID: String], to output: HistoryOutput) throws -> Bool {
         var areAllKnown = true
         for (write, isCertain) in try items(in: log, through: end) {
-            // A known value has no TTL, so this expiry does not affect it.
+            // `rows` only ever holds a value without a TTL, so an expiry can't affect it.
             if case .removeExpired = write.mutation, rows != nil { continue }
             var line = HistoryLine(write.mutation, of: key, in: table.name, from: write.origin, nodeNames)
             if write.isDoubtful { line.commands.append("# unless WATCH has aborted it") }

@@ -14,7 +14,7 @@ package struct ClusterBalance: Hashable, Sendable {
     package private(set) var advice: [Advice] = []
     private let cluster: ClusterDescription
 
-    /// A smaller shard is not worth a split.
+    /// The size below which a shard is not worth splitting.
     private static let splitBytesMin: UInt64 = 1 << 30
 
     package init(_ cluster: ClusterDescription, _ status: ClusterStatus) {
@@ -98,7 +98,7 @@ package struct ClusterBalance: Hashable, Sendable {
 }
 
 extension ClusterBalance.Advice: CustomStringConvertible {
-    /// Uses the cluster file's syntax for a field.
+    /// The advice as a line of output, in the cluster file's syntax where it changes a field.
     package var description: String {
         switch self {
         case .nodes(let shard, let nodes): "\(shard): nodes: [\(nodes.joined(separator: ", "))]"

@@ -39,7 +39,7 @@ package struct ClusterChange {
     /// Prints the plan. Returns false if there is nothing to do.
     package func showPlan() throws(ExitFailure) -> Bool {
         let status = try statusAfterElections()
-        try check(status)
+        try checkPlan(status)
         // New nodes can join only once the map has them.
         if let blocker = missingMajority(status, among: map.running) { throw .unavailable(blocker) }
         // A new shard is created on its target nodes, and needs no move.
@@ -129,11 +129,11 @@ package struct ClusterChange {
         }
     }
 
-    private func check(_ status: ClusterStatus) throws(ExitFailure) {
+    private func checkPlan(_ status: ClusterStatus) throws(ExitFailure) {
         if !removed.isEmpty { try checkRemovals(ClusterStatus.gather(map.running, access)) }
         if let blocker = removals.blocker(status) { throw .configuration(blocker) }
         for shard in cluster.shards {
-            try check(shard, status)
+            try checkReplicaMove(shard, status)
             guard let move = awaitedSplit(before: shard, status) else { continue }
             throw .configuration(
                 "\(move.receiver) has yet to get its keys from \(move.source): finish that split before you add \(shard.name)")
@@ -156,13 +156,13 @@ package struct ClusterChange {
         }
     }
 
-    /// The unfinished split that has to end before `shard` can be added: its source can pass on only keys that it already has.
+    /// The unfinished split that has to end before `shard` can be added, since the source of `shard` must first receive its own keys.
     private func awaitedSplit(before shard: ShardDescription, _ status: ClusterStatus) -> KeyMove? {
         guard !map.running.shards.contains(where: { $0.id == shard.id }) else { return nil }
         return cluster.shards.first { $0.id == shard.source }.flatMap { KeyMove(splitOff: $0, of: cluster, status) }
     }
 
-    private func check(_ shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
+    private func checkReplicaMove(_ shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
         let move = ReplicaMove(shard, of: cluster, status)
         guard let members = formerMembers(in: move, status) else { return }
         let level = status.replicas(of: shard.name).compactMap(\.replica.featureLevel).max() ?? 1
@@ -220,7 +220,7 @@ package struct ClusterChange {
         }
     }
 
-    /// Gives the function libraries to the shards that were added for unowned keys. No split brings them there.
+    /// Copies the function libraries to the shards that were added for unowned keys, since those get none through a split.
     private func finishAddedShards() throws(ExitFailure) {
         for shard in cluster.owners where shard.isAdded {
             try map.wait {

@@ -64,7 +64,7 @@ struct MapChange {
         for node in status.nodes where node.status != nil {
             effects[node.name] = try Self.effect(of: file, path, on: node.name, status, access)
         }
-        // A new epoch ends the warning about a recovery.
+        // After a recovery, write the map even if it is unchanged, since only a new epoch clears the recovery warning.
         let isInMap =
             former.rows == file.rows && status.newestMap?.isRecovered != true
             && (former.change != nil || effects.values.allSatisfy { $0 == .same })
@@ -105,7 +105,7 @@ struct MapChange {
         for name in names(.restart) { try wait { status().blocker(toRestartOf: name) } }
         let json = JSONText.of(next)
         if next != former { _ = try Self.askMap(["SET", "\(former.epoch)", json], access, seconds: waitSeconds, status: status) }
-        // The nodes poll the map every second, but its new addresses could disconnect them before that.
+        // Push the map to the nodes now. They poll it every second, but its new addresses could disconnect them before their next poll.
         let before = status()
         for node in file.cluster.nodes { _ = try sendMapTake(node.name, [json], before) }
         var current = status()

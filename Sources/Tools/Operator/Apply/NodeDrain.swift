@@ -17,7 +17,7 @@ package struct NodeDrain {
         (self.cluster, leaving) = (cluster, names.compactMap { cluster.node(named: $0)?.id })
     }
 
-    /// The nodes also get `drained: true`, which keeps them empty.
+    /// Moves the replicas in `rows` off the leaving nodes, and marks those nodes `drained: true`, which keeps them empty.
     package func edit(_ rows: inout ClusterRows) {
         for node in cluster.nodes where !node.isDrained && leaving.contains(node.id) {
             rows.change(node: node.name, isDrained: true)

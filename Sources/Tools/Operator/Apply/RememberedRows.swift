@@ -12,7 +12,7 @@ package enum RememberedRows {
         let added: [String] = all.filter { shard in
             known[shard.id]?.isAdded ?? (shard.source == nil && !running.owners.contains { $0.keys.overlaps(shard.keys) })
         }.map(\.name)
-        // Add no such row to a file that has none of the cluster's shards, which is refused for that reason.
+        // Omit `settings/added` if the file has none of the cluster's shards, so that such a file is still refused.
         rows.set("settings/added", to: added.isEmpty || !all.contains { known[$0.id] != nil } ? nil : "[\(added.joined(separator: ", "))]")
         rows.set("settings/placed", to: nil)
         let fresh = try rows.cluster(source: name)

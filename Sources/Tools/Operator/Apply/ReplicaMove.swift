@@ -10,7 +10,7 @@ package struct ReplicaMove: Hashable, Sendable {
         case addWitness(on: String)
         /// The group no longer needs the node's replica, so its files can be deleted.
         case removeReplica(on: String)
-        /// The leader has to be asked for the new membership. It pursues the request only briefly, so each round repeats it.
+        /// The leader has to be asked for the new membership. A leader soon drops the request, so each round repeats it.
         case setMembers(leader: String)
         /// Nothing can be done at the moment. The text says why.
         case wait(String)
@@ -132,7 +132,7 @@ extension ClusterStatus {
         return complete.count > voters.count / 2
     }
 
-    /// The running members that would still depend on former members, if they lost the leader now or restarted.
+    /// The running voters that have not stored the leader's configuration. After a restart or failover they would need former members.
     func uninformedMembers(_ leader: StatusDocument.Shard) -> [String] {
         (leader.members ?? []).filter { member in
             // A member that has lost its directory learns nothing until it is replaced.

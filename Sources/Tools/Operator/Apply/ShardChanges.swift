@@ -125,8 +125,8 @@ package struct ShardChanges {
         }
     }
 
-    /// Creates the missing replicas of new shards. A new shard waits for all of its first members, and a node may have been made one only
-    /// after it had learned of the shard.
+    /// Creates the missing replicas of new shards. A new shard waits for all its first members, and a node that was assigned to the shard
+    /// only after learning of it has no replica yet.
     private func addFirstReplicas(_ status: ClusterStatus, _ ask: Ask) {
         for shard in cluster.shards where (shard.source != nil || shard.isAdded) && status.leader(of: shard.name) == nil {
             for node in cluster.nodes(of: shard).compactMap({ cluster.node($0) })

@@ -35,7 +35,7 @@ package struct ShardRemovals {
             return "\(shard.name) still runs, and does not say that it is merged: take its removed: out of the nodes' files"
         }
         let advice = "run decree apply without its removed: first"
-        for shard in shards where !shard.isSplitCancelled && merging(shard) == nil {
+        for shard in shards where !shard.isSplitCancelled && runningShardWithSameTarget(shard) == nil {
             return "\(shard.name) has not been merged yet: \(advice)"
         }
         return awaitedMoves(status).first.map { "keys have yet to move from \($0.source) to \($0.receiver): \(advice)" }
@@ -43,7 +43,7 @@ package struct ShardRemovals {
 
     /// For each merged shard, the first move that has to end before its removal.
     func awaitedMoves(_ status: ClusterStatus) -> [KeyMove] {
-        shards.filter { !$0.isSplitCancelled }.compactMap(merging).compactMap { known in
+        shards.filter { !$0.isSplitCancelled }.compactMap(runningShardWithSameTarget).compactMap { known in
             let receivers = [known] + running.history.receivers(of: known)
             let splits = receivers.compactMap { KeyMove(splitOff: $0, of: running, status) }
             return splits.first ?? KeyMove(merging: known, of: running, status)
@@ -51,11 +51,11 @@ package struct ShardRemovals {
     }
 
     /// The running cluster's description of the shard. Nil unless it has the same merge target.
-    private func merging(_ shard: ShardDescription) -> ShardDescription? {
+    private func runningShardWithSameTarget(_ shard: ShardDescription) -> ShardDescription? {
         running.shards.first { $0.id == shard.id && $0.target == shard.target }
     }
 
-    /// Why a merged shard is still needed, or nil. That clears within seconds, unless another participant of a transaction is down.
+    /// Why a merged shard can't be deleted yet, or nil. The wait takes seconds, unless another shard in one of its transactions is down.
     package func delay(_ status: ClusterStatus) -> String? {
         for name in shards.filter({ !$0.isSplitCancelled }).map(\.name) {
             let moves = status.leader(of: name).flatMap { status.replica(of: name, on: $0)?.keyMoves } ?? []

@@ -11,7 +11,6 @@ import Foundation
 package struct MajorityRecovery {
     private let access: NodeAccess
     private let survivor: StatusDocument
-    /// All other nodes.
     private let others: [String]
 
     private static let listedMax: Int = 24
@@ -36,7 +35,7 @@ package struct MajorityRecovery {
                 "every shard has a majority, as far as decree status shows: "
                     + (leaderless.map { "if \($0) stays without a leader, \(manual)" } ?? "a single lost node needs decree replace"))
         }
-        // A replica that has lost its vote still has its log.
+        // A non-member still has its log, and so may know more chosen slots than the survivor.
         func mayKnowMore(_ replica: StatusDocument.Shard) -> Bool {
             if ["leader", "follower"].contains(replica.role) { return true }
             return replica.role == "stranger" && replica.chosenUpTo > survivor.shards.first { $0.name == replica.name }?.chosenUpTo ?? 0

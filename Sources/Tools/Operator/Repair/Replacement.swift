@@ -28,7 +28,7 @@ package struct Replacement {
         while status.nodes.contains(where: { $0.name == node && $0.status == nil }), start.pause(milliseconds: 20) {
             status = try ClusterStatus.gather(from: access).withMap
         }
-        try check(status)
+        try requireNodeAnswers(status)
         printNow("using \(status.title(access))")
         if !beginsEmptyShards, shards(of: status).allSatisfy({ step($0, in: status) == .votes }) {
             printNow("\(node) votes in every shard already: there is nothing to replace")
@@ -62,7 +62,7 @@ package struct Replacement {
         printNow("\(node) votes in every shard")
     }
 
-    /// Advice for when the only remaining shards are those that began empty. A shard that is merely slow to begin does so within the wait.
+    /// Advice if the node votes everywhere, but some shards restarted empty. A shard that is merely slow starts serving before the timeout.
     private func adviceForEmptyShards(_ steps: [(String, Step)], _ status: ClusterStatus) -> String? {
         let empty = steps.filter { $0.1 == .beganEmpty }.map(\.0)
         guard !empty.isEmpty, steps.allSatisfy({ [.votes, .beganEmpty].contains($0.1) }) else { return nil }
@@ -71,7 +71,7 @@ package struct Replacement {
         return "\(problem): start the node with its former directory, restore a backup, or add --empty to give those keys up"
     }
 
-    private func check(_ status: ClusterStatus) throws(ExitFailure) {
+    private func requireNodeAnswers(_ status: ClusterStatus) throws(ExitFailure) {
         try status.requireSingleCluster()
         guard let answer = status.nodes.first(where: { $0.name == node }) else {
             let names = status.nodes.map(\.name).joined(separator: ", ")
@@ -145,7 +145,7 @@ package struct Replacement {
         case .noReport: progress.report("\(node) does not answer, or has yet to learn of this shard", of: shard)
         case .catchesUp(let applied, let chosen):
             let shortages = status.shortages(of: [shard])
-            // A change of members fills thousands of slots, so their number says nothing of the data.
+            // Show a percentage, not a slot count: a membership change fills thousands of slots without any data.
             let progressText = applied == 0 ? "fetching the shard" : "catching up: \(100 * applied / max(chosen, applied)) % of the log"
             let state = shortages.isEmpty ? progressText : "and " + shortages.joined(separator: "; ")
             progress.report("\(node) is a learner, \(state)", of: shard)
