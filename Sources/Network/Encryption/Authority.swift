@@ -82,7 +82,7 @@ package struct Authority: Sendable {
         }
     }
 
-    /// The leaf certificate's issuer, that one's issuer, and so on. Of two with the same name, the one that expires later is used.
+    /// The chain of issuers above the leaf certificate, nearest first. Of two with the same name, the one that expires later is used.
     func issuers(of chain: [Certificate]) -> [Certificate] {
         guard let leaf = chain.first else { return [] }
         let path: UnfoldFirstSequence<Certificate> = sequence(first: leaf) { last in

@@ -1,6 +1,6 @@
 package import Foundation
 
-/// When a node's certificate expires, and when the first authority above it does. It stops working at the earlier date.
+/// When a node's certificate expires, and the earliest expiry among its issuers. The certificate stops working at the earlier date.
 package struct CertificateExpiry: Hashable, Sendable {
     package let own: Date
     /// Nil if the certificate's issuer is not known.

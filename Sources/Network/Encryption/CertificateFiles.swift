@@ -41,10 +41,10 @@ struct CertificateFiles {
         expiry = CertificateExpiry(own: certificate.notValidAfter, authority: issuers.map(\.notValidAfter).min())
     }
 
-    /// Why nodes with the same authority would refuse this one.
+    /// Why peers that trust the same authority would refuse this node's certificate. Nil if they would accept it.
     func refusal() async -> EncryptionProblem? { if case .failure(let problem) = await authority.names(in: chain) { problem } else { nil } }
 
-    /// Why a client that reaches the node at `host` would refuse it.
+    /// Why a client that connects to `host` would refuse this node's certificate. Nil if it would accept it.
     func refusalByClients(at host: String) -> String? {
         if let uses = try? certificate.extensions.extendedKeyUsage, !uses.contains(.serverAuth) {
             return "its extended key usage lacks serverAuth"

@@ -47,7 +47,7 @@ package struct DatagramSealer {
 
     private let sender: UInt16
     private var current: Key?
-    /// The key that awaits confirmation. It was sent to the peer before the probe with this number.
+    /// The new key that the peer has not confirmed yet, and the number of the probe whose echo will confirm it.
     private var next: (key: Key, probe: UInt64)?
     private var renewedAt = NIODeadline.distantPast
 
@@ -68,7 +68,7 @@ package struct DatagramSealer {
     }
 
     package mutating func echoed(_ probe: UInt64) {
-        // Probes count up, and may wrap.
+        // The echo of this or any later probe confirms the key. Probe numbers may wrap around.
         guard let next, probe &- next.probe < 1 << 32 else { return }
         current = next.key
         self.next = nil

@@ -30,7 +30,7 @@ package final class Encryption: Sendable {
         }
     }
 
-    /// `folder` is where the node's files are.
+    /// Loads the node's certificate files from `folder`.
     package init(_ settings: EncryptionSettings, folder: String, node: String) throws(EncryptionProblem) {
         self.settings = settings
         self.folder = folder
@@ -42,7 +42,7 @@ package final class Encryption: Sendable {
 
     package var expiry: CertificateExpiry { material.withLock { $0.files.expiry } }
 
-    /// Why nodes with the same authority would refuse this one. Nil if they would not.
+    /// Why peers that trust the same authority would refuse this node's certificate. Nil if they would accept it.
     package func refusal() async -> EncryptionProblem? { await material.withLock { $0.files }.refusal() }
 
     package func refusalByClients(at host: String) -> String? { material.withLock { $0.files }.refusalByClients(at: host) }

@@ -3,7 +3,7 @@ package struct HTTPAnswer: Hashable, Sendable {
     package let status: Int
     package let contentType: String
     package let body: [UInt8]
-    /// Further header fields.
+    /// Header fields to send in addition to the standard ones.
     package let fields: [Field]
 
     package struct Field: Hashable, Sendable {
@@ -23,7 +23,7 @@ package struct HTTPAnswer: Hashable, Sendable {
         self.fields = fields
     }
 
-    /// One line of text.
+    /// A plain-text response of one line.
     package static func line(_ text: String, status: Int = 200, fields: [Field] = []) -> HTTPAnswer {
         HTTPAnswer(status: status, contentType: "text/plain; charset=utf-8", body: Array((text + "\n").utf8), fields: fields)
     }

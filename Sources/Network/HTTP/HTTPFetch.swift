@@ -13,7 +13,7 @@ package enum HTTPFetch {
 
     private static let documentBytesMax = 8 << 20
 
-    /// `encrypt` makes the connection's TLS handler.
+    /// Sends a GET request, and returns the response's body. `encrypt` makes the connection's TLS handler.
     package static func get(
         _ path: String, from address: Address, within time: TimeAmount, on eventLoop: any EventLoop,
         encrypt: (@Sendable () throws -> any ChannelHandler)? = nil

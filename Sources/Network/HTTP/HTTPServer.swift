@@ -11,7 +11,7 @@ package final class HTTPServer: Sendable {
     private let group: MultiThreadedEventLoopGroup
     private let state: NIOLoopBoundBox<State>
 
-    /// Confined to the event loop.
+    /// The server's open sockets and its limits. Confined to the event loop.
     final class State {
         let limits: HTTPLimits
         var listening: [any Channel] = []

@@ -11,7 +11,7 @@ struct ReplyCursor {
 
     init(_ free: UnsafeMutableRawBufferPointer) { self.free = free }
 
-    /// The space to reserve for a bulk string. It is tight for short ones, so a reply with many does not reserve several times its size.
+    /// The bytes to reserve for a bulk string. The bound is tight for short strings, so that a reply with many of them wastes little space.
     static func bulkBytesMax(_ count: Int) -> Int { count + (count < 100 ? 7 : numberBytesMax + 2) }
 
     @inline(__always) mutating func put(_ byte: UInt8) { free[take(1)] = byte }

@@ -25,7 +25,7 @@ package final class AcceptPause: ChannelInboundHandler {
         }
         guard !isPaused else { return }
         isPaused = true
-        // A channel that is closed takes no options, and needs none.
+        // Setting the option fails only on a closed channel, which needs no pause.
         try? context.channel.syncOptions?.setOption(.autoRead, value: false)
         context.eventLoop.assumeIsolated().scheduleTask(in: Self.time) { [self] in
             isPaused = false

@@ -36,7 +36,7 @@ package enum Listening {
         (error as? IOError).map { reason($0.errnoCode) } ?? "\(error)"
     }
 
-    /// The same for an `errno` value.
+    /// Describes the `errno` value of a failed bind, worded for the end of an error message.
     package static func reason(_ code: Int32) -> String {
         guard code == EADDRNOTAVAIL else { return String(cString: strerror(code)) }
         return "this machine does not have that address; behind NAT add 'listen: 0.0.0.0' to the node in the cluster file"

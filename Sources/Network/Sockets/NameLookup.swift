@@ -6,7 +6,7 @@ import Synchronization
 
 /// Resolves a host name to all its addresses, in the system's order of preference.
 package enum NameLookup {
-    /// Blocks while the name is looked up.
+    /// A function that resolves a host name, and blocks until it has the answer.
     package typealias Function = @Sendable (Address) throws(LookupProblem) -> [SocketAddress]
 
     /// The address if `host` is an IP literal, which needs no lookup. Nil if it is a name.

@@ -62,7 +62,7 @@ struct DatagramBatch {
         return open
     }
 
-    /// Keeps the section where it is, moves it into the next datagram, or removes it because it fits into none.
+    /// Moves the last section into a new datagram if it overflows the current one. Removes it, and returns false, if it fits into none.
     private mutating func settle(sectionAt start: Int) -> Bool {
         guard current.writerIndex > byteCountMax, let frame else { return true }
         let byteCount = current.writerIndex - start

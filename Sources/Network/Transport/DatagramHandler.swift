@@ -54,7 +54,7 @@ enum DatagramSocket {
     ) -> EventLoopFuture<any Channel> {
         DatagramBootstrap(group: eventLoop)
             .channelOption(.datagramVectorReadMessageCount, value: readCount)
-            // This counts system calls. A second one would nearly always find nothing, and the event loop reports any remaining data again.
+            // Start with one read call per iteration. A second would nearly always find nothing, and leftover data is reported again.
             .channelOption(.maxMessagesPerRead, value: 1)
             .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: readCount * readByteCount))
             .channelOption(.socketOption(.so_rcvbuf), value: socketByteCount)

@@ -7,7 +7,7 @@ import NIOPosix
 
 /// Receives the events of a connection to a peer.
 protocol PeerConnectionDelegate: AnyObject {
-    /// `address` is what the peer's name has resolved to.
+    /// The connection is open. `address` is what the peer's host name resolved to.
     func connectionOpened(address: SocketAddress?)
     /// The peer has echoed a probe, or keeps accepting bytes.
     func connectionAnswered()
@@ -42,7 +42,7 @@ final class PeerConnection {
     private var state = State.idle
     private var queue: StreamQueue
     private var backoff: Backoff
-    /// How many bytes the channel still held when it was last asked.
+    /// The number of unsent bytes in the channel's buffer at the last check.
     private var channelByteCount = 0
     /// For how long the peer has neither echoed a probe nor accepted bytes. Only time in which this node was running counts, since after a
     /// pause of its own the answers are still unread.
@@ -83,7 +83,7 @@ final class PeerConnection {
         if case .open = state { true } else { false }
     }
 
-    /// Bytes that wait here and in the channel.
+    /// The number of unsent bytes in the queue and in the channel's buffer.
     var queueByteCount: Int { queue.byteCount + channelByteCount }
 
     /// Queues a message for the next `flush`. Drops and counts it if the queue is full, or the message is too long.
@@ -207,7 +207,7 @@ final class PeerConnection {
 
     private func bufferedInChannel() -> Int {
         guard case .open(let stream) = state else { return 0 }
-        // If the channel can't tell, it is closed, and holds nothing.
+        // Reading the option fails only on a closed channel, which has no buffered bytes.
         return (try? stream.channel?.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
     }
 

@@ -10,7 +10,7 @@ import NIOCore
 /// This node's link to one peer. It decides whether a message goes by datagram or by stream, and batches the messages for each.
 final class PeerLink {
     private static let heldMessagesMax = 65_536
-    /// How long a message is held at most. By then its sender has repeated it, if it still matters.
+    /// The longest time that a message waits for the peer's hello. By then its sender has resent it, if it still matters.
     private static let holdMax = TimeAmount.seconds(1)
 
     let peer: NodeID
@@ -19,7 +19,7 @@ final class PeerLink {
     private let counts: CounterBox
     private let codec: FrameCodec
     private var connection: PeerConnection?
-    /// Nil if the cluster file says TCP only.
+    /// Tracks whether datagrams reach the peer. Nil if the cluster file allows only TCP.
     private var reachability: Reachability?
     private var health = LinkHealth(since: .now())
     private var batch: DatagramBatch
@@ -71,7 +71,7 @@ final class PeerLink {
     /// The address for datagrams to the peer. Nil while none can be sent.
     private var datagramAddress: SocketAddress? { maySendDatagrams ? connectedAddress ?? address.known.first : nil }
 
-    /// With encryption, the peer needs a key first. A peer that does not encrypt yet gets unencrypted datagrams.
+    /// Whether datagrams may be sent. With encryption the peer must have the key first, unless it does not encrypt yet.
     private var maySendDatagrams: Bool {
         guard let encryption else { return true }
         return sealer.isReady || encryption.settings.acceptsPlain && connection?.isPlain == true
@@ -84,7 +84,7 @@ final class PeerLink {
     /// Whether the peer runs a refused release. A stray old process with the peer's name does not count while the real one is connected.
     private var runsOldRelease: Bool { refusedLevel != nil && !codec.knowsVersion(of: peer) }
 
-    /// Whether the peer may get more than link messages. An old release accepts this node's streams, and would act on what they carry.
+    /// Whether messages other than link messages may be sent to the peer. A refused release would accept them, and act on them.
     private var isAdmitted: Bool { codec.hasHello(from: peer) && !runsOldRelease }
 
     private func hold(_ section: Section) {
@@ -101,7 +101,7 @@ final class PeerLink {
         }
     }
 
-    /// Sends a node's shared heartbeat or its reply. Drops it while the peer is not known to speak a wire version that has it.
+    /// Sends a node-level heartbeat or its reply. Drops it until the wire version is negotiated, since the initial version lacks it.
     func send(_ message: NodeMessage) {
         guard codec.knowsVersion(of: peer) else { return }
         if reachability?.isReachable == true, datagramAddress != nil, batch.append(message) {
@@ -113,7 +113,7 @@ final class PeerLink {
 
     func send(_ body: ServiceMessage, shard: ShardID) {
         guard body.needsNegotiatedVersion ? codec.knowsVersion(of: peer) : isAdmitted else { return hold(.service(body, shard)) }
-        // A former cluster's node would answer from its own data. The map is exempt, since it has the identity.
+        // A peer that may be of a former cluster would answer from old data. The map is exempt: it supplies the identity to check.
         guard shard == ClusterDescription.mapID || !codec.isUnconfirmed(peer) else { return hold(.service(body, shard)) }
         connection?.send { $0.writeSection(body, shard: shard, version: $1) }
     }
@@ -123,7 +123,7 @@ final class PeerLink {
         guard isAdmitted else { return hold(.broadcast(message)) }
         guard let connection else { return }
         if case .pubSub = message {
-            // These packets are limited by the flow control window of their origin.
+            // Pub/Sub packets are not dropped here: their origin's flow control window already limits them.
         } else if connection.queueByteCount >= limits.broadcastQueueByteCountMax {
             counts.value.queueDropped += 1
             return
@@ -131,7 +131,7 @@ final class PeerLink {
         connection.send { bytes, _ in bytes.writeSection(message) }
     }
 
-    /// - Parameter sender: nil while there is no datagram socket.
+    /// Sends the batched datagrams and stream frames. `sender` is nil while there is no datagram socket.
     func flush(_ sender: DatagramSender?) {
         batch.drain { datagram in
             guard let sender, let datagramAddress else {
@@ -184,7 +184,7 @@ final class PeerLink {
     // MARK: Receiving
 
     /// Notes that something valid, or a part of it, has arrived by stream or datagram.
-    func heard(on way: LinkHealth.Way) { health.sign(on: way, at: .now()) }
+    func recordActivity(on way: LinkHealth.Way) { health.sign(on: way, at: .now()) }
 
     /// Records the peer's hello, and sends the messages that have waited for it. Returns whether there were any.
     func accept(_ hello: Hello) throws(WireError) -> Bool {
@@ -216,7 +216,7 @@ final class PeerLink {
         try codec.checkHello(before: frame)
     }
 
-    /// The peer has dialled this node.
+    /// Redials or probes the peer immediately, because the peer has just connected to this node.
     func peerHasDialled() { connection?.peerHasDialled() }
 
     func hasStreams(at now: NIODeadline) -> Bool { health.hasStreams(at: now, within: limits.reachableFor) }

@@ -35,7 +35,7 @@ extension PeerTransport {
         }
         do throws(DatagramOpener.Refusal) { return try link.open(datagram) } catch {
             switch error {
-            // This happens whenever a node restarts.
+            // An unknown key is normal after a restart, so it is counted but not logged.
             case .unknownKey: counts.value.dropped[.unknownKey, default: 0] += 1
             case .forged: counts.drop(.forged, "dropped a datagram that does not come from \(names[Int(sender)]), though it says so")
             case .replayed: counts.drop(.replayed, "dropped a datagram of \(names[Int(sender)]) that was already received")

@@ -16,7 +16,7 @@ extension PeerTransport: DatagramDelegate {
                 throw .uncertified(frame.sender)
             }
             try codec.checkSender(of: frame)
-            link.heard(on: .datagramsIn)
+            link.recordActivity(on: .datagramsIn)
             while let section = try frame.nextSection() {
                 guard case .link(let message) = section else {
                     try link.checkAdmitted(frame)
@@ -89,7 +89,7 @@ extension PeerTransport: StreamDelegate {
         }
         if let certified = stream.certifiedNames, !certified.contains(names[Int(link.peer.rawValue)]) { throw .uncertified(link.peer) }
         stream.sender = link.peer
-        link.heard(on: .streamIn)
+        link.recordActivity(on: .streamIn)
         var isGreeting = false
         while let section = try frame.nextSection() {
             if case .link(let message) = section {
@@ -130,7 +130,7 @@ extension PeerTransport: StreamDelegate {
         counts.value.streamBytesReceived += UInt64(byteCount)
         stream.owesEcho = true
         // A long frame on a slow link arrives in many parts, and each shows that the peer is alive.
-        if let sender = stream.sender { links[Int(sender.rawValue)]?.heard(on: .streamIn) }
+        if let sender = stream.sender { links[Int(sender.rawValue)]?.recordActivity(on: .streamIn) }
     }
 
     func streamClosed(_ stream: StreamHandler) { inbound[ObjectIdentifier(stream)] = nil }

@@ -15,13 +15,13 @@ package struct TransportHandlers {
     package let onService: (ServiceMessage, NodeID, ShardID) -> Void
     package let onNodeMessage: (NodeMessage, NodeID) -> Void
     package let onBroadcast: (Broadcast, NodeID) -> Void
-    /// The nodes that this node has streams with, in both directions.
+    /// Called when the set of peers with working streams in both directions changes. It gets the new set.
     package let onStreamsChanged: ([NodeID]) -> Void
     /// A peer has answered on a new connection. It may have been restarted, even if `onStreamsChanged` reported no outage.
     package let onConnected: () -> Void
     /// The stream to a peer has closed, as it does when the peer's process ends.
     package let onClosed: (NodeID) -> Void
-    /// A peer's map of this epoch says that this node has been removed.
+    /// Called when a peer reports that its map, at `epoch`, has removed this node.
     package let onRemoved: (NodeID, _ epoch: UInt64) -> Void
     /// Called each time that an unknown node dials this one. Its connection is closed.
     package let onUnknownCaller: (UnknownCaller) -> Void
@@ -68,7 +68,7 @@ package final class PeerTransport: NetworkPort {
     /// The nodes' names in the cluster file, indexed by node id.
     private(set) var names: [String] = []
 
-    /// By node id; nil at 0 and for this node.
+    /// The link to each peer, indexed by node id. Nil at index 0 and for this node.
     private(set) var links: [PeerLink?] = []
     /// Connections that other nodes have dialled.
     var inbound: [ObjectIdentifier: StreamHandler] = [:]
@@ -80,7 +80,7 @@ package final class PeerTransport: NetworkPort {
     private var listeners: [any Channel] = []
     private var datagramSocket: (any Channel)?
     private var datagramSender: DatagramSender?
-    /// The nodes as last reported. Nil before the first report.
+    /// The peers that were last passed to `onStreamsChanged`. Nil before the first call.
     private var nodesWithStreams: [NodeID]?
     private var ticker: Scheduled<Void>?
     private var isFlushRequested = false
@@ -116,7 +116,7 @@ package final class PeerTransport: NetworkPort {
             guard peer?.peer != peerAddresses[id] else { continue }
             peerAddresses[id] = peer?.peer
             links[place]?.stop()
-            // The peer dials again, and so gives the new link a key for its datagrams.
+            // Closing the peer's streams makes it redial, and so send the new link a key for its datagrams.
             for stream in inbound.values where stream.sender == id { stream.close() }
             links[place] = peer.map {
                 PeerLink(
@@ -141,7 +141,7 @@ package final class PeerTransport: NetworkPort {
 
     package var counters: TransportCounters { counts.value }
 
-    /// Must be set once it is known (see `FrameCodec.clusterIdentity`).
+    /// The cluster's identity (see `FrameCodec.clusterIdentity`). The owner must set it as soon as it is known.
     package var clusterIdentity: UInt64 {
         get { codec.clusterIdentity }
         set { codec.clusterIdentity = newValue }
@@ -153,13 +153,13 @@ package final class PeerTransport: NetworkPort {
             uniqueKeysWithValues: links.compactMap { $0?.peer }.compactMap { peer in codec.mapIdentity(of: peer).map { (peer, $0) } })
     }
 
-    /// Must be set once it is known (see `FrameCodec.mapGenesis`).
+    /// The genesis checksum of the map's replica (see `FrameCodec.mapGenesis`). The owner must set it as soon as it is known.
     package var mapGenesis: UInt64 {
         get { codec.mapGenesis }
         set { codec.mapGenesis = newValue }
     }
 
-    /// Must be set once it is known (see `FrameCodec.mapIdentity`).
+    /// The map's random identity (see `FrameCodec.mapIdentity`). The owner must set it as soon as it is known.
     package var mapIdentity: UInt64 {
         get { codec.mapIdentity }
         set { codec.mapIdentity = newValue }

@@ -23,7 +23,7 @@ final class StreamHandler: ChannelInboundHandler {
     /// The time since the last valid frame. The owner adds to it, and counts only time in which this node was running.
     var silence = TimeAmount.zero
     private(set) var hasValidFrame = false
-    /// The node that its valid frames come from.
+    /// The node that sends on this connection. Nil until a valid frame has identified it.
     var sender: NodeID?
     /// The last probe that has arrived.
     var lastProbe: UInt64?
@@ -73,7 +73,7 @@ final class StreamHandler: ChannelInboundHandler {
         }
     }
 
-    /// The socket is closed or closing. `channelInactive` reports it.
+    /// Records the first error, and closes the channel. `channelInactive` then tells the delegate.
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if self.error == nil { self.error = error }
         context.close(promise: nil)

@@ -37,7 +37,7 @@ struct StreamQueue {
 
     private mutating func place(_ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
         if isSent { clear() }
-        // A frame that was begun before the peer's hello would leave the newer fields out.
+        // Start a new frame if the wire version has changed: one in the old version would omit the newer fields.
         if openFrame?.version != codec.version(for: peer) { close() }
         let frame = openFrame ?? codec.openFrame(to: peer, in: &buffer)
         openFrame = frame

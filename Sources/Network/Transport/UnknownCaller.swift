@@ -8,6 +8,6 @@ package struct UnknownCaller: Hashable, Sendable {
     package let cluster: UInt64
     /// The identity of this node's cluster, or 0.
     package let ownCluster: UInt64
-    /// See `Hello.mapEpoch`.
+    /// The epoch of the caller's map, or 0 if it has no map.
     package let mapEpoch: UInt64
 }

@@ -7,7 +7,7 @@ struct BodyReader {
     /// The frame's version. In a newer one, a message may have more fields.
     let version: UInt8
 
-    /// Larger slots, rounds, instants and durations are refused. The core adds to them, and must not overflow.
+    /// The largest slot, round, instant or duration that is accepted. The Paxos core adds to these numbers, and must not overflow.
     static let numberMax: UInt64 = 1 << 60
 
     init(_ bytes: ByteBuffer, version: UInt8) {
@@ -22,7 +22,7 @@ struct BodyReader {
         return number
     }
 
-    /// A number that the core calculates with. It is at most `numberMax`.
+    /// Reads a `UInt64` that the Paxos core does arithmetic on. Throws if it is above `numberMax`.
     mutating func number() throws(WireError) -> UInt64 {
         let number = try integer(as: UInt64.self)
         guard number <= Self.numberMax else { throw .malformed("number out of range") }
@@ -44,7 +44,7 @@ struct BodyReader {
         return (bits & 1 != 0, bits & 2 != 0)
     }
 
-    /// The number of items that follow. Each has at least `itemSize` bytes.
+    /// Reads the number of items that follow. Throws unless the remaining bytes can hold that many items of `itemSize` bytes.
     mutating func count(itemSize: Int) throws(WireError) -> Int {
         let count = Int(try integer(as: UInt32.self))
         guard count <= remaining / itemSize else { throw .truncated }
@@ -79,7 +79,7 @@ struct BodyReader {
     }
 }
 
-/// The body of a section, or a part of it.
+/// A value with a wire encoding: the body of a section, or a part of one.
 protocol WireCoded {
     func write(to bytes: inout ByteBuffer)
     init(from reader: inout BodyReader) throws(WireError)

@@ -104,7 +104,7 @@ extension Rejection: WireCoded {
     }
 }
 
-/// Safety depends on `holders`, so frames of every version carry them. A group has holders only from feature level 4 on.
+/// Every wire version carries `holders`, the read leaseholders, since safety depends on them. They exist from feature level 4 on.
 extension Handover: WireCoded {
     func write(to bytes: inout ByteBuffer) {
         ballot.write(to: &bytes)

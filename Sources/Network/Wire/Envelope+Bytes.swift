@@ -16,7 +16,7 @@ enum ReplicaKind: UInt8 {
     case fetch = 11
     case chosenEntries = 12
     case handover = 13
-    /// These two need feature level 4, and go in frames of any version.
+    /// `mark` and `readGrant` need feature level 4, and may be sent in frames of any wire version.
     case mark = 14
     case readGrant = 15
 

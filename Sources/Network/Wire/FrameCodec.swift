@@ -22,7 +22,7 @@ package final class FrameCodec {
     package var clusterIdentity: UInt64 = 0
     /// A random number in the cluster's map, or 0. It tells clusters apart if one of two nodes does not know `clusterIdentity`.
     package var mapIdentity: UInt64 = 0
-    /// The genesis checksum of this node's replica of the map, or 0. It serves if a node does not know `mapIdentity` either.
+    /// The genesis checksum of this node's map replica, or 0. It tells clusters apart if a node does not know `mapIdentity` either.
     package var mapGenesis: UInt64 = 0
     package var mapEpoch: UInt64 = 0
 
@@ -105,7 +105,7 @@ package final class FrameCodec {
     /// Whether an identity may be this cluster's. Either identity is 0 while its node does not know of the cluster's bootstrap yet.
     private func isOwn(_ identity: UInt64) -> Bool { identity == 0 || clusterIdentity == 0 || identity == clusterIdentity }
 
-    /// Whether the hello is of another map. Equal cluster identities prove more, so this counts only if those can't be compared.
+    /// Whether the hello names another cluster's map. Checked only if a cluster identity is unknown, since those are stronger evidence.
     private func hasForeignMap(_ hello: Hello) -> Bool {
         guard hello.cluster == 0 || clusterIdentity == 0 else { return false }
         if hello.mapIdentity != 0, mapIdentity != 0 { return hello.mapIdentity != mapIdentity }

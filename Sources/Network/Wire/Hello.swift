@@ -16,7 +16,7 @@ package struct Hello: Hashable, Sendable {
     /// would answer from its own.
     package let shards: UInt64
     package let name: UInt32
-    /// 0 if the sender has no map.
+    /// The epoch of the sender's map, or 0 if it has no map.
     package private(set) var mapEpoch: UInt64
     /// 0 if the sender has not read the map's identity yet, or is older than release 0.8.0.
     package private(set) var mapIdentity: UInt64

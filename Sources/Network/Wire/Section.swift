@@ -15,7 +15,7 @@ package enum Section: Hashable, Sendable {
 }
 
 extension ByteBuffer {
-    /// - Parameter version: the version of the frame.
+    /// Appends a message between replicas, encoded for a frame of wire version `version`.
     package mutating func writeSection(_ envelope: Envelope, shard: ShardID, version: UInt8) {
         writeSection(envelope.message.kind.rawValue, shard: shard) { envelope.write(to: &$0, version: version) }
     }

@@ -5,7 +5,7 @@ package enum WireError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The bytes do not begin like a frame, so they belong to another protocol.
     case notOurs
     case version(theirs: UInt8)
-    /// A flag that this version does not know. It asks for authentication, which this node does not have.
+    /// The header has a flag that this version does not know, such as the one reserved for authentication.
     case flags(UInt8)
     case foreignCluster
     /// The sender is not in this node's cluster file, or is this node itself.

@@ -27,7 +27,7 @@ extension Ballot: WireCoded {
     }
 }
 
-/// Wire version 3 does not carry the feature level. Its senders support the floor at least, or their hello was refused.
+/// Wire version 3 does not carry the feature level, so `floor` is assumed: the hello of a sender with a lower level is refused.
 extension FeatureLevel {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         if version > WireVersion.first { bytes.writeLittleEndian(rawValue) }

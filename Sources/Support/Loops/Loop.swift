@@ -14,7 +14,7 @@ package final class Loop {
     /// The batch that is being run. It is swapped with the inbox's array, so that both keep their capacity.
     private var batch: [@Sendable () -> Void] = []
 
-    /// The size that a work item counts as, without its payload.
+    /// The bytes that each work item adds to its inbox's size, on top of its payload.
     private static let workBytes = 256
 
     package init(_ index: Int, of all: LoopSet) {

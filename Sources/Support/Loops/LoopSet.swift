@@ -35,7 +35,7 @@ final class Inbox: Sendable {
     }
 
     let state = Mutex(State())
-    /// Changes only under the lock. It is 0 exactly if there is no work.
+    /// The size of the queued work, which is 0 exactly if there is none. It changes only under the lock of `state`.
     let byteCount = Atomic(0)
 
     func wakeIfNeeded() {

@@ -21,7 +21,7 @@ struct Check: AsyncParsableCommand {
     var data: String?
 
     mutating func validate() throws {
-        // The variables describe one node, which another file may not have.
+        // Use the environment only without `--config`: it describes one node, which another cluster file may not have.
         if config == nil {
             config = Variable.config.text
             node = node ?? Variable.node.text

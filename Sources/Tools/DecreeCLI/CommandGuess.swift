@@ -2,7 +2,7 @@ import ArgumentParser
 
 /// Suggests the subcommand that the user meant after a typo.
 enum CommandGuess {
-    /// Two swapped letters are one removal and one insertion.
+    /// The most insertions and removals by which a typo may differ from a command. Swapping two letters takes two.
     private static let editsMax = 2
 
     /// The closest command. Nil if the words already name a command, or none is similar.

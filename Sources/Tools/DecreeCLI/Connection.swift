@@ -59,7 +59,7 @@ struct TLSOptions: ParsableArguments {
     }
 
     func access(endpoint: String, user: String? = nil, password: String? = nil) throws(ExitFailure) -> NodeAccess {
-        // Later errors quote the address.
+        // Refuse a login in the address, since later error messages would print its password.
         guard !endpoint.contains("@") else {
             throw .usage("a node's address is HOST:PORT, without a login: give --user, and the password in DECREE_PASSWORD")
         }

@@ -29,7 +29,7 @@ struct Decree: AsyncParsableCommand {
                 throw ExitFailure.usage("can't read the arguments: mount /proc, or unset LD_PRELOAD")
             }
             var command = try parseAsRoot(Array(ProcessSetup.arguments.dropFirst()))
-            // Help needs no thread and no library.
+            // Skip the checks of threads and libraries when only help is printed.
             if !(command is Decree), type(of: command).configuration.commandName != "help" {
                 ProcessSetup.requireThreads()
                 try ProcessSetup.checkLibraries()
@@ -57,7 +57,7 @@ struct Decree: AsyncParsableCommand {
 
     private static func usageLine(for error: any Error) -> String {
         var cause = message(for: error).split(whereSeparator: \.isWhitespace).joined(separator: " ")
-        // A stray word may be the second half of a password.
+        // Do not quote the unexpected argument: it may be the second half of an unquoted password.
         if ProcessSetup.arguments.contains(where: { $0.hasPrefix("--password") }), cause.lowercased().contains("unexpected argument") {
             cause = "Unexpected argument: put a password with blanks in quotes"
         }

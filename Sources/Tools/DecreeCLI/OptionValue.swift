@@ -12,7 +12,7 @@ enum OptionValue {
         return count
     }
 
-    /// A number without a unit is in seconds.
+    /// Parses a time, and returns its seconds. A number without a unit is in seconds.
     static func seconds(_ text: String) throws -> Int { try time(text, in: .seconds, defaultUnit: .seconds) }
 
     /// Parses a time that must have a unit, and returns its seconds. There is no default unit, since `--keep 7` may be meant as days.

@@ -1,6 +1,6 @@
 import Glibc
 
-/// An unencrypted stream. It reads only when asked, and needs no other thread.
+/// A blocking socket without TLS. It reads only when `receive` is called, and needs no other thread.
 package final class BlockingSocket: BlockingStream {
     private let descriptor: Int32
 

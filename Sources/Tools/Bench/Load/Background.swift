@@ -46,7 +46,7 @@ package final class Background<Value: Sendable>: Sendable {
         self.init(on: { Thread.detachNewThread($0) }, work)
     }
 
-    /// `schedule` hands the work to a thread.
+    /// Runs the work on the thread that `schedule` passes it to.
     init(on schedule: (@escaping @Sendable () -> Void) -> Void, _ work: @escaping @Sendable (LoadControl) throws -> Value) {
         running.enter()
         schedule { [self] in

@@ -15,7 +15,7 @@ package struct CheckedKeys: Sendable {
         }
     }
 
-    /// Indexed by the key's number.
+    /// The bounds of each key, indexed by the key's number.
     package private(set) var bounds: [Bounds]
     /// The keys that each client currently writes.
     private var own: [[Int]]

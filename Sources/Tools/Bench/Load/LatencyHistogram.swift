@@ -1,6 +1,6 @@
 /// Counts latencies with a precision of one thousandth or 64 ns. As in an HDR histogram, each power of two has 1,024 buckets.
 package struct LatencyHistogram: Sendable {
-    /// Longer latencies count as this one.
+    /// The longest latency that is recorded. Longer ones are clamped to it.
     private static let nanosecondsMax: UInt64 = 300 * Clock.second
 
     private var buckets: [UInt32] = Array(repeating: 0, count: bucket(nanosecondsMax) + 1)
@@ -23,7 +23,7 @@ package struct LatencyHistogram: Sendable {
         longest = max(longest, latency)
     }
 
-    /// In microseconds.
+    /// The mean latency, in microseconds.
     var mean: Double { sum / Double(max(1, count)) / 1000 }
 
     /// The latency at this percentile, in microseconds. 0 if the histogram is empty.

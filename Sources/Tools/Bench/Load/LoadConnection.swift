@@ -42,11 +42,11 @@ final class LoadConnection {
     /// Outstanding replies to the greeting. They arrive before all others.
     var greetingLeft = 0
     var awaitsWritable = false
-    /// Whether it has operations that are not sent yet.
+    /// Whether the connection is in the list of those with new operations to flush.
     var isDirty = false
-    /// Whether it is in the queue of connections that pause after an error.
+    /// Whether the connection is in the queue of those that pause after an error.
     var isPaused = false
-    /// Whether it is in the queue of connections that could take another operation.
+    /// Whether the connection is in the queue of those that could take another operation.
     var isIdle = false
 
     init(index: Int, endpoint: Int, pipeline: Int) {

@@ -11,7 +11,7 @@ extension LoadLoop {
         while !connection.isFull, issue(connection, intended: now, now) {}
     }
 
-    /// Returns false if no operations are left.
+    /// Queues the load's next operation on the connection. Returns false if no operations are left.
     func issue(_ connection: LoadConnection, intended: UInt64, _ now: UInt64) -> Bool {
         guard let next = source.next(of: connection.index, takesNewKey: control.preservesKeys) else { return false }
         send(next, connection, intended: intended, now)
@@ -87,7 +87,7 @@ extension LoadLoop {
             // An open loop continues at its rate after an error.
             if schedule == nil { pause(connection, now) }
         } else if operation.kind == .readModifyWrite, operation.request == .get {
-            // The latency of the second half counts from the start of the first.
+            // Now send the write of the read-modify-write. Its latency counts from when the read was due.
             operation.request = .set
             send(operation, connection, intended: pending.intended, now)
             return endBatch(connection, hasWrite: true)

@@ -16,7 +16,7 @@ package final class LoadLoop {
     var connections: [LoadConnection] = []
     var source: OperationSource
     var recorder: Recorder
-    /// Nil in a closed loop.
+    /// When the operations of an open loop are due. Nil in a closed loop.
     var schedule: Schedule?
     /// Connections that could take another operation of an open loop. The first has waited longest.
     private var idle: Deque<LoadConnection> = []
@@ -66,7 +66,7 @@ package final class LoadLoop {
             checkedKeys: source.checkedKeys)
     }
 
-    /// Returns false when nothing is left to do.
+    /// Runs one iteration of the event loop. Returns false when the load is finished.
     private func step(_ now: UInt64) -> Bool {
         handleTimers(now)
         let ready = poller.wait(nanoseconds: waitNanoseconds(now))

@@ -44,7 +44,7 @@ package struct LoadResult: Encodable, Sendable {
     /// The CPU use of the load generator itself.
     package struct Generator: Encodable, Sendable {
         package let cpuPerOperation: Double
-        /// As a share of one processor.
+        /// The CPU use as a fraction of one core.
         package let busy: Double
     }
 
@@ -56,7 +56,7 @@ package struct LoadResult: Encodable, Sendable {
     /// The number of operations of an open loop that were never sent, because no client was free.
     package let unsent: Int
     package let timeline: [Point]
-    /// Sorted by length, longest first.
+    /// The longest periods without a successful operation, longest first.
     package let gaps: [Gap]
     package let generator: Generator
 

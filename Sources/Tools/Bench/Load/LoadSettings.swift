@@ -28,9 +28,9 @@ package struct LoadSettings: Sendable {
     package var isReadOnly = false
     /// The number of replicas that each write waits for.
     package var waitFor = 0
-    /// Whether it waits with `WAITAOF` instead of `WAIT`.
+    /// Whether a write waits for replicas with `WAITAOF` instead of `WAIT`.
     package var waitsForSync: Bool = false
-    /// In seconds. Operations during this time are not measured.
+    /// The length of the warm-up, in seconds. Its operations are not measured.
     package var warmUp = 1.0
     package var seconds = 10.0
     /// How long an operation may take before it fails, in seconds.

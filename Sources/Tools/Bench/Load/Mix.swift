@@ -3,7 +3,7 @@ import DecreeRandomness
 /// The proportion of reads and writes in a load.
 package struct Mix: Hashable, Sendable, CustomStringConvertible {
     package let description: String
-    /// In percent.
+    /// The percentage of operations that are reads.
     let reads: Double
     /// Whether each write is a read-modify-write: it first reads the key and then writes it.
     let modifies: Bool

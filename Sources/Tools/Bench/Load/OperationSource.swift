@@ -41,7 +41,7 @@ struct OperationSource {
 
     var isExhausted: Bool { settings.isFill && nextFilled >= keys.count && again.isEmpty }
 
-    /// Returns nil if a fill has written all its keys.
+    /// Chooses the client's next operation. Returns nil once a fill has written all its keys.
     mutating func next(of client: Int, takesNewKey: Bool = false) -> Next? {
         if !settings.isFill, let (key, number) = takesNewKey ? checkedKeys?.attemptNewKey() : checkedKeys?.attempt(of: client, &random) {
             return Next(kind: .write, request: .set, key: key, number: number)

@@ -5,7 +5,7 @@ import Foundation
 final class DamageRun {
     struct Plan {
         let kind: FileDamage.Kind
-        /// The index among the files that hold the value.
+        /// Which file to damage, as an index among the files that hold the chosen value.
         var file = 0
     }
 

@@ -49,7 +49,7 @@ final class DamageWatch {
         var state = State.intact
         for batch in keys.batches(valueSize: load.valueSize) {
             guard let verdicts = verdicts(of: batch) else {
-                // Each further batch might wait for the whole timeout.
+                // Stop here, since each further batch might wait for the whole timeout.
                 refusedKeys.formUnion(batch)
                 return .refusing
             }

@@ -75,7 +75,7 @@ package struct RecoveryFigures {
         return BarChart(title + " (less is better)", panels, legend: legend)
     }
 
-    /// Leaves out the control server: it may lose writes, so its times are not comparable.
+    /// The timed scenarios at each size. The control server is left out: it may lose writes, so its times are not comparable.
     private var cases: [Case] {
         Self.timed.flatMap { scenario, title, meaning, figure in
             let all = findings(scenario).filter { $0.setup?.isControl != true }
@@ -86,7 +86,7 @@ package struct RecoveryFigures {
         }
     }
 
-    /// The findings of a scenario. In an overview, its name is prefixed with the name of a part.
+    /// The findings of a scenario. A report that combines several benchmarks names the scenario `part/scenario`.
     private func findings(_ scenario: Recovery.Scenario) -> [Finding] {
         report.findings.filter { $0.scenario == "\(scenario)" || $0.scenario.hasSuffix("/\(scenario)") }
     }

@@ -57,7 +57,7 @@ final class RecoveryRun {
 
     private func cutPower() throws -> [Figure] {
         var figures: [Figure] = []
-        // A write that is acknowledged while all syncs are blocked is on no disk. If one is, this is the best moment for the cut.
+        // Block all syncs first. A write that is still acknowledged is on no disk, and then the power is cut right away to expose it.
         cluster.disk?.holdLaterSyncs()
         try run(load) { control in
             Clock.sleep(0.5)

@@ -14,7 +14,7 @@ struct Axis {
     let high: Double
     let label: (Double) -> String
 
-    /// Covers all values. A linear axis starts at zero unless a value is negative.
+    /// Makes an axis that covers all `values`. A linear axis starts at zero unless a value is negative.
     init(_ values: [Double], _ scale: Scale, label: @escaping (Double) -> String, floor: Double? = nil, ceiling: Double? = nil) {
         self.scale = scale
         self.label = label

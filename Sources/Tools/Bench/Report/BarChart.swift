@@ -49,7 +49,7 @@ package struct BarChart {
         self.panels = panels.filter { !$0.bars.isEmpty }
     }
 
-    /// An image can't reflow, so it has one column that fits a phone.
+    /// The image's width in pixels. An image can't reflow, so it has one column that fits a phone's screen.
     private static let width: Double = 400
     private static let margin: Double = 12
     private static let valueWidth: Double = 70
@@ -102,7 +102,7 @@ package struct BarChart {
         }
     }
 
-    /// The background is opaque, since an image can't know whether its page is dark. The description is for screen readers and for diffs.
+    /// Wraps `parts` in an SVG element, opaque since the page may be dark. The description is for screen readers and diffs.
     private static func image(_ title: String, of panels: [Panel], _ parts: [String], bottom: Double, _ attributes: String = "") -> String {
         let description = panels.map { "\n\($0.title): " + $0.bars.map { "\($0.name) \($0.label)" }.joined(separator: "; ") + "." }.joined()
         let (width, height) = (Int(width), Int(bottom + margin))

@@ -38,7 +38,7 @@ enum HTML {
         "<ul>" + items.map { "<li>\(escaped($0))</li>" }.joined() + "</ul>\n"
     }
 
-    /// The first row contains the headings.
+    /// An HTML table. The first row contains the headings.
     static func table(_ rows: [[String]]) -> String {
         let head = rows.first.map { "<tr>" + $0.map { "<th>\(escaped($0))</th>" }.joined() + "</tr>\n" } ?? ""
         let body = rows.dropFirst().map { "<tr>" + $0.map { "<td>\(cell($0))</td>" }.joined() + "</tr>\n" }.joined()

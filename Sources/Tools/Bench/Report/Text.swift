@@ -2,7 +2,7 @@ import Foundation
 
 /// Formats numbers and tables for display.
 package enum Text {
-    /// With three significant digits, or with separated thousands.
+    /// Formats a number with three significant digits, or from 1,000 on with thousands separators.
     package static func number(_ value: Double) -> String {
         let size = abs(value)
         guard size < 1000 else { return grouped(value) }
@@ -32,7 +32,7 @@ package enum Text {
         return "\(number(value)) \(units[unit])"
     }
 
-    /// Without trailing zeros, for labels on an axis.
+    /// Formats a number without trailing zeros, for labels on an axis.
     package static func short(_ value: Double) -> String { String(format: "%.6g", value == 0 ? 0 : value) }
 
     /// Counts of errors by their code, most frequent first.
@@ -40,7 +40,7 @@ package enum Text {
         counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { "\($0.key) \(number($0.value))" }.joined(separator: ", ")
     }
 
-    /// With a fixed number of digits after the decimal point.
+    /// Formats a number with a fixed number of digits after the decimal point.
     package static func plain(_ value: Double, digits: Int) -> String { String(format: "%.\(digits)f", value) }
 
     private static func grouped(_ value: Double) -> String {
@@ -59,7 +59,7 @@ package enum Text {
         return items.dropLast().joined(separator: ", ") + " and " + last
     }
 
-    /// The first row contains the headings. All columns but the first are right-aligned.
+    /// A Markdown table. The first row contains the headings. All columns but the first are right-aligned.
     package static func markdownTable(_ rows: [[String]]) -> String {
         guard let head = rows.first else { return "" }
         let rule = head.indices.map { $0 == 0 ? "---" : "---:" }

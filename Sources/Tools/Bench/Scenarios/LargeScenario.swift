@@ -10,7 +10,7 @@ struct LargeScenario {
     let count: Int
     let record: RecordRow
 
-    /// Each type gets a new cluster.
+    /// Measures the commands of each key type, on a new cluster for each type.
     func run(types: [LargeKey.Kind]) throws {
         var driver = driver
         // The request timeout would otherwise cut a long read short.
@@ -46,11 +46,11 @@ struct LargeScenario {
         }
     }
 
-    /// `command` returns the length of its reply.
+    /// Times `command`, and measures how long it delays another client's writes. `command` returns the length of its reply.
     private func measure(_ cluster: Cluster, _ command: () throws -> Int) throws -> Measurement {
         for node in cluster.nodes { try cluster.waitUntilCurrent(node) }
         var other = driver.load(try KeySpace(count: 100, prefixes: KeySpace.prefixes("ax")), at: 0)
-        // With so many connections a write does not wait for the one before it.
+        // Use enough connections that no write has to wait for the previous one.
         other.clients = 64
         other.rate = 100
         other.timeout = 60

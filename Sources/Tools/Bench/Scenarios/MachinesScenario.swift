@@ -86,7 +86,7 @@ package struct MachinesScenario {
         try KeySpace(count: options.keys, prefixes: DecreeDriver.prefixes(ofShards: cluster.nodes.count / 3 * 2))
     }
 
-    /// Each node has its own load generator, whose clients use the keys of all shards.
+    /// Runs the load once. Each node has its own load generator, whose clients use the keys of all shards.
     private func measure(_ load: Load, on cluster: Cluster, run: Int) throws -> Run {
         let keys = try keySpace(of: cluster)
         let ids = cluster.processes.values.map(\.identifier)
@@ -121,7 +121,7 @@ private struct Run {
     let microseconds: Double
     let errors: [String: Int]
 
-    /// Without a quota the throughput only reflects the shared cores, so it is left out.
+    /// The figures to report. Without a CPU quota the throughput only reflects the shared cores, so it is left out.
     func figures(share: Double?) -> [Figure] {
         let time = Figure("CPU of the busiest node per operation", microseconds, .microseconds)
         guard let share else { return [time] }

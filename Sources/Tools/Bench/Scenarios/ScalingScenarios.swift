@@ -53,7 +53,7 @@ struct ScalingScenarios {
         }
     }
 
-    /// Each node leads a third of the shards. Only ten of them get writes.
+    /// Measures a cluster with `count` mostly idle shards. Each node leads a third of them, and only ten get writes.
     func idle(shards count: Int) throws {
         let driver = driver.sharded(count: count) { "leader: dc\($0 % 3 + 1)" }
         let cluster = try Cluster(driver, on: testbed)
@@ -87,7 +87,7 @@ struct ScalingScenarios {
             Figure("memory", usage.memory, .bytes), Figure("elections", elections().joined().count - elected),
             Figure("ten shards", try filledLoad(cluster, keys: options.keys, shards: 10).run().result.perSecond, .perSecond),
         ]
-        // The shards become idle again.
+        // Wait until the shards are idle again.
         Clock.sleep(min(12, options.rest))
         let led = driver.status(0)?.shards.filter { $0.role == "leader" }.map(\.name) ?? []
         figures.append(try timeUntilLed("one node killed", led) { cluster.kill([0]) })

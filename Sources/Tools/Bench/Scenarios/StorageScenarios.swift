@@ -106,7 +106,7 @@ struct StorageScenarios {
         }
     }
 
-    /// Four prefixes, so that the shard can be split into equal parts.
+    /// A key space with four prefixes, so that the shard can be split into equal parts.
     private func keys(_ count: Int, size: Int) throws -> KeySpace {
         try KeySpace(count: count, size: size, prefixes: KeySpace.prefixes("aa,ab,ac,ad"))
     }
@@ -217,7 +217,7 @@ struct StorageScenarios {
                         try cluster.wait("a new node") { next.status(node) != nil }
                     }
                     guard attempt < kills, command.wait(seconds: 1 + 3 * random.fraction()) == nil else { return }
-                    // New nodes join through the second one, so it stays up.
+                    // Never kill the second node, since new nodes join through it.
                     let victim = cluster.nodes.filter { $0 != 1 && !next.removedNodes.contains($0) }.randomElement(using: &random) ?? 0
                     command.killAndWait()
                     cluster.kill([victim])

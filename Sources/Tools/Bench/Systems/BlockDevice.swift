@@ -69,7 +69,7 @@ package struct BlockDevice {
         return read()
     }
 
-    /// The kernel's Documentation/block/stat.rst has the order of the fields.
+    /// Reads the device's counters. The kernel's Documentation/block/stat.rst gives the order of the fields.
     package func read() -> Counts? {
         let fields = text(ofFile: "\(folder)/stat").split(whereSeparator: \.isWhitespace).compactMap { Double($0) }
         guard fields.count > 6 else { return nil }

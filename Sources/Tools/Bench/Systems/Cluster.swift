@@ -3,7 +3,7 @@ import Foundation
 
 /// The servers of one system on this machine. This class starts them, and kills them by process ID.
 package final class Cluster {
-    /// A scenario that adds nodes replaces the driver.
+    /// Starts and queries the servers. A scenario that adds nodes replaces this driver.
     var driver: any SystemDriver
     let directory: String
     private let servers = LocalCluster<Int>()
@@ -15,11 +15,11 @@ package final class Cluster {
     private let say: (String) -> Void
     /// The device of the servers' files. Nil if its I/Os can't be counted.
     let device: BlockDevice?
-    /// One for each node, if their memory is limited.
+    /// The cgroup that limits each node's memory. Nil if memory is not limited.
     private let memoryGroups: [ControlGroup]?
     /// The cgroups of `limitCPU`. They live as long as the cluster, since a cgroup can be removed only after its server has exited.
     private var cpuGroups: [ControlGroup] = []
-    /// Nil unless syncs are delayed, or the power is to be cut.
+    /// Intercepts the servers' syncs. Nil unless syncs are delayed, or the power is to be cut.
     private(set) var disk: DiskSupervisor?
 
     /// A command prefix (util-linux's `setpriv`) that makes the kernel kill a server when the benchmark exits for any reason.
@@ -56,7 +56,7 @@ package final class Cluster {
     func log(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
 
     func start(_ node: Int) throws {
-        // A server that survived its kill would pass every scenario.
+        // Check that the old server is gone: one that survived its kill would pass every scenario.
         guard (try? Server(driver.endpoints[node], timeout: 1)) == nil else {
             throw BenchFailure("\(driver.endpoints[node]) answers while \(driver.name) is down: run no daemon and no container there")
         }

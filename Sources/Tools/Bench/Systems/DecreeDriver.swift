@@ -1,6 +1,6 @@
 import Foundation
 
-/// Nodes of this program, spread over three datacenters.
+/// Drives a cluster of Decree nodes, spread over three datacenters.
 struct DecreeDriver: SystemDriver {
     /// The fields of `DECREE STATUS` that benchmarks use.
     struct Status: Decodable {
@@ -67,7 +67,7 @@ struct DecreeDriver: SystemDriver {
         return driver
     }
 
-    /// Each node has its own cluster file, since the files differ behind a relay.
+    /// Writes a cluster file for each node, since behind a relay each node reaches its peers at different ports.
     func prepare(_ directory: String) throws {
         for node in 0..<nodeCount { try writeClusterFile(for: node, to: "\(directory)/cluster\(node + 1).yaml") }
     }
@@ -85,7 +85,7 @@ struct DecreeDriver: SystemDriver {
 
     func command(_ node: Int, _ directory: String) -> [String] { [program, "serve"] + arguments(node, directory) + options }
 
-    /// A node without a cluster file joins through the second node.
+    /// The arguments that name a node's cluster file, name and directory. A node without a file joins through the second node.
     func arguments(_ node: Int, _ directory: String) -> [String] {
         let file = "\(directory)/cluster\(node + 1).yaml"
         return (access(file, F_OK) == 0 ? ["--config", file] : ["--join", "\(endpoints[1])"])

@@ -105,7 +105,7 @@ package final class DiskSupervisor {
 extension file_call {
     fileprivate var link: String { "/proc/\(thread)/fd/\(descriptor)" }
 
-    /// The first byte that the call changes. Where a call appends, an earlier offset does no harm.
+    /// The offset of the first byte that the call changes. For an append it may be too low, which does no harm.
     fileprivate var start: Int {
         offset >= 0 ? Int(offset) : Int(Usage.field("pos:", in: text(ofFile: "/proc/\(thread)/fdinfo/\(descriptor)")))
     }

@@ -25,7 +25,7 @@ struct SentinelDriver: SystemDriver {
     func prepare(_ directory: String) throws { try servers.prepare(directory) }
     func command(_ node: Int, _ directory: String) -> [String] { servers.command(node, directory) }
 
-    /// The first node leads until the Sentinels run.
+    /// The primary that the Sentinels report, or the first node until they run.
     func leader() -> Int? { namedPrimary() ?? 0 }
 
     func position(_ node: Int) -> UInt64? { servers.position(node, isPrimary: node == leader()) }

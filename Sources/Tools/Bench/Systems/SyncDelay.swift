@@ -4,7 +4,7 @@ package struct SyncDelay: Hashable, Sendable, CustomStringConvertible {
 
     package init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
 
-    /// Nil for a time of zero.
+    /// Validates the value of `--sync-delay`. Returns nil for zero, which means no delay.
     package init?(microseconds: Int) throws(BenchFailure) {
         guard 0...1_000_000 ~= microseconds else { throw .usage("sync-delay: a time from 1us to 1s with its unit, such as 2ms or 500us") }
         guard microseconds > 0 else { return nil }

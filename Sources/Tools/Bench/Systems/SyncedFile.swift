@@ -29,7 +29,7 @@ final class SyncedFile {
     /// The durable entries of a directory.
     var entries: [String: SyncedFile] = [:]
 
-    /// Nil if the file is gone.
+    /// Opens the file or directory at `path`. Returns nil if it no longer exists.
     init?(_ path: String) throws(BenchFailure) {
         let opened = open(path, O_RDONLY | O_CLOEXEC)
         if opened < 0, errno == ENOENT { return nil }

@@ -28,7 +28,7 @@ struct SyncedTree {
     /// The tracked file at `path`. Nil if nothing of it is synced.
     func file(at path: String) -> SyncedFile? { SyncedFile.Identity(path).flatMap { files[$0] } }
 
-    /// - Parameter link: the descriptor's entry in `/proc`.
+    /// Records a sync of an open file or directory. `link` is its descriptor's entry in `/proc`.
     mutating func noteSync(of link: String) {
         do {
             guard !roots.isEmpty, let path = Self.target(of: link),

@@ -53,7 +53,7 @@ extension SystemDriver {
 
     func prepare(_ directory: String) throws {}
 
-    /// An empty replica fetches everything by itself.
+    /// By default, only starts the node, since an empty replica fetches all data by itself.
     func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws {
         try cluster.start(node)
         try meanwhile()

@@ -61,7 +61,7 @@ package struct Testbed {
         say("    \([scenario, system, measured.variant].filter { !$0.isEmpty }.joined(separator: ", ")): \(measured.line)")
     }
 
-    /// Retries, because servers that are still running may create more files.
+    /// Removes a folder. It retries, because servers that are still running may create more files.
     private static func remove(_ path: String) {
         for _ in 0..<100 where FileManager.default.fileExists(atPath: path) { try? FileManager.default.removeItem(atPath: path) }
     }

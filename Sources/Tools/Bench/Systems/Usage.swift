@@ -2,7 +2,7 @@ import Foundation
 
 /// The resources that processes have used so far, as the operating system reports them.
 package struct Usage {
-    /// In microseconds.
+    /// The CPU time, in microseconds.
     package var cpu: Double = 0
     /// Grows whenever a process changes a file. It counts whole folios, so it is not the number of bytes written: see `BlockDevice`.
     package var dirtiedBytes: Double = 0

@@ -23,10 +23,10 @@ package final class Relay {
 
     /// The relay's own delays and CPU use.
     package struct Report: Sendable {
-        /// How long after its due time the relay delivered each parcel.
+        /// How long after its due time the relay delivered each datagram or chunk of a stream.
         package let late: LatencyHistogram
         package let lost: Int
-        /// As a share of one processor.
+        /// The relay's CPU use, as a fraction of one core.
         let busy: Double
 
         var figures: [Figure] {

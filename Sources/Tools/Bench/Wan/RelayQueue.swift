@@ -1,6 +1,6 @@
 import DequeModule
 
-/// A queue of data in flight in one direction. Parcels arrive in the order in which they were sent, each at its own due time.
+/// A queue of data in flight in one direction. Chunks arrive in the order in which they were sent, each at its own due time.
 package struct RelayQueue {
     package struct Parcel: Hashable {
         package var due: UInt64
@@ -15,14 +15,14 @@ package struct RelayQueue {
 
     package var nextDue: UInt64? { parcels.first?.due }
 
-    /// A parcel never arrives before an earlier one.
+    /// Appends a chunk. Its due time is postponed if needed, so that it never overtakes an earlier chunk.
     package mutating func append(_ bytes: [UInt8], due: UInt64) {
         lastDue = max(lastDue, due)
         byteCount += bytes.count
         parcels.append(Parcel(due: lastDue, bytes: bytes))
     }
 
-    /// Removes the next parcel if it is due.
+    /// Removes and returns the next chunk if it is due.
     package mutating func take(by now: UInt64) -> Parcel? {
         guard let first = parcels.first, first.due <= now else { return nil }
         parcels.removeFirst()

@@ -4,14 +4,14 @@ import Glibc
 final class RelayStream {
     /// The socket that was accepted, and the socket to the target.
     let sockets: [Int32]
-    /// From the first socket to the second, and back. An empty parcel marks the end.
+    /// The data in flight from the first socket to the second, and back. An empty chunk marks the end of the stream.
     var lines = [RelayQueue(), RelayQueue()]
     let delay: UInt64
     private(set) var isOpen = true
     /// Whether each side has closed its direction.
     private var hasEnded = [false, false]
 
-    /// No network holds this much data in one direction. Beyond it, the relay breaks the connection.
+    /// The most bytes in flight in one direction. No real network holds more, so beyond this the relay closes the connection.
     private static let bytesMax = 64 << 20
 
     init(from accepted: Int32, to target: Int32, delay: UInt64) {
@@ -35,7 +35,7 @@ final class RelayStream {
         lines[side].append(Array(bytes[..<max(0, count)]), due: now + delay + extra)
     }
 
-    /// Sends the data that is due, and tells `late` how long each parcel was overdue.
+    /// Sends the data that is due, and tells `late` how long each chunk was overdue.
     func deliver(now: UInt64, late: (UInt64) -> Void) {
         for side in 0...1 {
             while isOpen, let parcel = lines[side].take(by: now) {

@@ -49,7 +49,7 @@ package struct Wan: ParsableArguments {
 
     package init() {}
 
-    /// In milliseconds.
+    /// The round-trip time between two datacenters, in milliseconds.
     private func roundTrip(_ one: Int, _ other: Int) -> Double { one == other ? 0 : rtt[one + other - 1] }
 
     /// The lower bound on latency that the distances impose, in milliseconds. A write travels to the leader, from there to a majority (or
@@ -104,7 +104,7 @@ package struct Wan: ParsableArguments {
         return max(0, Int(driver.rounds()) - Int(rounds))
     }
 
-    /// All datacenters read and write the same keys of the first shard concurrently.
+    /// Measures the mixed load, in which all datacenters read and write the same keys of the first shard concurrently.
     private func measureMix(_ keys: KeySpace, _ reads: Reads, _ driver: DecreeDriver, on testbed: Testbed, into report: inout FindingReport)
         throws
     {
@@ -139,7 +139,7 @@ package struct Wan: ParsableArguments {
         }
     }
 
-    /// Each shard's leader is the node with the same index.
+    /// Measures each kind of operation from each datacenter on each shard. A shard's leader is the node with the same index.
     private func measureEachKind(_ spaces: [KeySpace], _ driver: DecreeDriver, on testbed: Testbed, into report: inout FindingReport) throws
     {
         var loads: [(kind: Kind, client: Int, shard: Int, load: Background<LoadOutcome>)] = []

@@ -6,7 +6,7 @@ package struct WanFigures {
     private static let kinds: [Wan.Kind] = [.read, .write]
     static let forwarded: String = "sent to the leader"
 
-    /// `prefix` is what an overview prepends to the names of the scenarios.
+    /// `prefix` precedes the scenarios' names in a report that combines several benchmarks.
     package init(_ report: FindingReport, prefix: String = "") {
         findings = report.findings
         self.prefix = prefix

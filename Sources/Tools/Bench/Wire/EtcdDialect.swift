@@ -16,7 +16,7 @@ package struct EtcdDialect {
         "POST \(path) HTTP/1.1\r\nHost: \(host)\r\nContent-Type: application/json\r\nContent-Length: "
     }
 
-    /// A read is linearizable, which is etcd's default.
+    /// Encodes a put or a range request. A read is linearizable, which is etcd's default.
     func write(_ request: Request, _ key: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {
         let valueLength = request == .set ? Self.valueField.utf8CodeUnitCount + Self.base64Length(value.count) : 0
         queue.append(request == .set ? putHead : rangeHead)
@@ -92,7 +92,7 @@ struct HTTPResponse {
 
     private static let headBytesMax = 65_536
 
-    /// Nil while the response is incomplete.
+    /// Parses the first response in `bytes`. Returns nil while it is incomplete.
     static func read(_ bytes: UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> HTTPResponse? {
         guard let head = ByteSearch.first(headEnd, in: bytes, from: 0, to: bytes.count) else {
             guard bytes.count < headBytesMax else { throw MalformedReply(bytes) }

@@ -6,7 +6,7 @@ package struct RedisDialect {
 
     package init(isReadOnly: Bool = false) { self.isReadOnly = isReadOnly }
 
-    /// Writes in place: `Reply.request` would allocate for each word.
+    /// Encodes a SET or GET directly into the queue, since `Reply.request` would allocate for each word.
     func write(_ request: Request, _ key: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {
         queue.append(text: request == .set ? "*3\r\n$3\r\nSET\r\n" : "*2\r\n$3\r\nGET\r\n")
         queue.append(bulk: key)

@@ -11,7 +11,7 @@ package struct ReplicaWait {
         self.isSynced = isSynced
     }
 
-    /// The server waits without a limit, since the client has its own timeout.
+    /// The command's words. Its timeout of 0 means no limit, since the client has its own timeout.
     var words: [String] { (isSynced ? ["WAITAOF", "1"] : ["WAIT"]) + [String(replicas), "0"] }
 
     /// The command to send before `words`, if one is needed. Its reply says nothing about the write.
@@ -21,7 +21,7 @@ package struct ReplicaWait {
     var prelude: [String]? { hasPrelude ? ["WAIT", String(replicas), "0"] : nil }
     var hasPrelude: Bool { isSynced }
 
-    /// Each failure is indefinite: the primary has already executed the write.
+    /// The failure that the reply reports, if any. Its outcome is always indefinite, since the primary has already executed the write.
     func failure(in reply: Response) -> Response.Failure? {
         let tooFew = Response.Failure(code: "TOOFEWREPLICAS", isIndefinite: true)
         switch reply {

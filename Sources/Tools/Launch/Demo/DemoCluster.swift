@@ -25,7 +25,7 @@ package enum DemoCluster {
         let events = DemoEvents()
         let servers = LocalCluster<Int>()
         let input = Pipe()
-        // A node that inherited the writing end would keep its own input open.
+        // Nodes must not inherit the pipe's write end, or they would never see the end of their input.
         _ = fcntl(input.fileHandleForWriting.fileDescriptor, F_SETFD, FD_CLOEXEC)
         let nodes: [DemoNode] = layout.cluster.nodes.map {
             DemoNode(description: $0, layout: layout, events: events.sink, servers: servers, input: input)

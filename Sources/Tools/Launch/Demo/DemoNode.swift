@@ -13,7 +13,7 @@ struct DemoNode {
     let layout: DemoLayout
     let events: DemoEvents.Sink
     let servers: LocalCluster<Int>
-    /// Only the demo can write to the pipe. When the demo ends, for whatever reason, the node's input ends too, and the node stops.
+    /// The node's standard input. Only the demo holds the write end, so when the demo ends for any reason, the node sees EOF and stops.
     let input: Pipe
 
     var index: Int { Int(description.id.rawValue) - 1 }
@@ -41,7 +41,7 @@ struct DemoNode {
         }
     }
 
-    /// Blocks until the process ends.
+    /// Blocks until the process ends, and then sends an event that tells the user.
     private func reportEnd(of process: ChildProcess) {
         _ = Deadline(nil).wait(pollMilliseconds: 50) { process.poll() != nil }
         guard let ending = process.poll() else { return }

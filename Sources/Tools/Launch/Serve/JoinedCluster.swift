@@ -33,7 +33,7 @@ package struct JoinedCluster {
             }
             return output("\(access.endpoint) does not answer: going on with \(path)")
         }
-        // An older file would count as a local edit, and revert changes.
+        // Keep the local file if this node's map is newer: the older file would count as a local edit, and revert changes.
         if let own = try MapCopy.read(directory)?.map.epoch, own > max(epoch, ClusterMap.firstEpoch),
             FileLookup.mayExist(path)
         {
@@ -43,7 +43,7 @@ package struct JoinedCluster {
         if file.cluster.users == nil, try hasUsers(at: path) {
             return output("the cluster file of \(access.endpoint) has no users: going on with \(path)")
         }
-        // The node would not start without its users' passwords.
+        // Check that the users' passwords are available here, since the node would not start without them.
         _ = try LoginPreview(file.cluster, configurationPath: path, directory: directory)
         guard text != (try? FileText.read(path)) else { return }
         let folder = (path as NSString).deletingLastPathComponent

@@ -11,7 +11,7 @@ package struct LocalNode {
 
     private static let pingSeconds: Int = 5
 
-    /// The defaults are those of a single node.
+    /// Each nil argument gets the default that `decree serve` uses without a cluster file.
     package init(configurationPath: String?, name: String?, directory: String?) {
         self.name = name ?? "node1"
         self.directory = directory ?? "decree-data"

@@ -68,7 +68,7 @@ package struct SingleNode {
         try file.store(at: path)
     }
 
-    /// Leaves the file unchanged, since other nodes rely on it. The command line that created the cluster can still start this node.
+    /// Checks the options against a file that must not change, since peers rely on it. The cluster's original command line still passes.
     private func keep(_ preview: NodePreview) throws(ExitFailure) {
         let own = preview.node
         guard settings.port ?? own.client.port == own.client.port else {
@@ -128,7 +128,7 @@ package struct SingleNode {
         guard isInDirectory, !FileManager.default.fileExists(atPath: node.directory) else { throw .unavailable(problem) }
     }
 
-    /// Checks the directory, or the nearest one above it that exists.
+    /// Throws unless this user can write into the node's directory, or into its nearest existing ancestor.
     private func checkIsWritable() throws(ExitFailure) {
         var folder = URL(fileURLWithPath: node.directory).path
         while folder.count > 1, !FileManager.default.fileExists(atPath: folder) { folder = (folder as NSString).deletingLastPathComponent }

@@ -14,7 +14,7 @@ package struct SingleNodeSettings {
     package let sentinelPort: Int?
     let clusterMode: ClusterMode?
     package let login: Login?
-    /// Absolute, or `noSocket`.
+    /// The absolute path of the Unix socket, or `noSocket` to close it.
     private let socketPath: String?
     private let socketMode: UInt32?
 
