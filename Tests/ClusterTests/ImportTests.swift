@@ -182,7 +182,8 @@ extension ClusterTests {
             ] {
                 _ = try RESPClient.ask(cluster.nodes[1].client, change)
             }
-            try move.expect(move.url, "--check", ends: 1, saying: ["a:list", "a:more", "a:text", "b:stream", " 4 differences"])
+            try move.send([["XGROUP", "CREATE", "b:empty", "g", "$", "MKSTREAM"]])
+            try move.expect(move.url, "--check", ends: 1, saying: ["a:list", "a:more", "a:text", "b:stream", "b:empty", " 5 differences"])
         }
     }
 

@@ -149,7 +149,8 @@ struct ValueComparison {
         question("PEXPIRETIME") { [self] reply in
             let now = Self.now
             let isMissing = reply == .integer(-2)
-            if isMissing, fieldTimes.count(where: { $0 <= now }) == count { return nil }
+            // A hash goes with its last field. A stream may be empty.
+            if isMissing, !fieldTimes.isEmpty, fieldTimes.count(where: { $0 <= now }) == count { return nil }
             return isMissing ? "is missing" : isSame(expiresAt, reply) ? nil : "has another TTL"
         }
     }
