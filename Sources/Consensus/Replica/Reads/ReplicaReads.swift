@@ -240,7 +240,7 @@ final class ReplicaReads {
         switch read.requester {
         case .client(let id): replica.onAnswer(.readRefused(id, refusal))
         case .localCaller(let completion):
-            completion(.failed(.busy("replica.shard \(replica.shard.name) has too many reads waiting; try again")))
+            completion(.failed(.busy("shard \(replica.shard.name) has too many reads waiting; try again")))
         }
     }
 
